@@ -47,16 +47,22 @@ class Announcer:
         if not (names := self.list_names(tokens)):
             return ""
         line = self._find_line(first.start)
+        head = split_tokens(tokens, "LOOP")[0] if first.keyword == "FOR" and tokens[0] is first else ()
+        is_loop_query = any(one.keyword in ("SELECT", "VALUES") for one in head) and len(split_tokens(head, "..")) == 1
         token = f"pg_catalog.concat('{line} ', pg_catalog.gen_random_uuid())"
         call = f"pg_catalog.mirror_set_config('endpoint.statement', {token}, true)"
         condition = f"pg_catalog.mirror_has_stable({_write_array(names)}) AND {call} IS NULL"
+        if is_loop_query:
+            # The loop's body may write between the rows of its query.
+            holds = f"pg_catalog.mirror_hold_view({line}, true, true)"
+            return f"{condition} OR pg_catalog.mirror_has_stable({_write_array(names)}) AND {holds}"
         # The session tells statements apart by their lines, so each one of a line must end the view of the others.
         line = 0 if is_declaration else line
         if len(neighbours := names | self._by_line[line]) < 2:
             return condition
         holds = f"pg_catalog.mirror_has_both({_write_array(names)})" if is_whole else "false"
         needed = f"pg_catalog.mirror_has_both({_write_array(neighbours)})"
-        return f"{condition} OR {needed} AND pg_catalog.mirror_hold_view({line}, {holds})"
+        return f"{condition} OR {needed} AND pg_catalog.mirror_hold_view({line}, {holds}, false)"
 
 
 def is_plain_value(expression: Sequence[Token]) -> bool:

@@ -151,22 +151,24 @@ BEGIN
         AND pronamespace <> 'pg_catalog'::regnamespace AND prolang NOT IN (12, 13) AND (prosrc = '' OR prosrc LIKE '%(%'));
 END $$;
 
--- endpoint.views has a line for each running function, the outermost first. Unless that is empty, it has a token, and
--- the line and the frame of the function's last such statement.
-CREATE FUNCTION mirror_hold_view(line int, is_held bool) RETURNS bool LANGUAGE plpgsql AS $$
+-- endpoint.views has two lines for each running function, the outermost first: one for the query of a loop, and one for
+-- another statement. Unless a line is empty, it has a token, and the statement's line number and frame.
+CREATE FUNCTION mirror_hold_view(line int, is_held bool, is_loop bool) RETURNS bool LANGUAGE plpgsql AS $$
 DECLARE
     held text := coalesce(pg_catalog.current_setting('endpoint.views', true), '');
     call_stack text;
     frames text[] := '{}';
     frame text;
+    place int;
 BEGIN
     IF held = '' AND NOT is_held THEN RETURN false; END IF;
     GET DIAGNOSTICS call_stack = PG_CONTEXT;
     FOREACH frame IN ARRAY pg_catalog.string_to_array(call_stack, E'\n') LOOP
         IF frame ~ '^(?:PL/pgSQL|SQL) function (?!.?mirror_)' THEN frames := frames || frame; END IF;
     END LOOP;
-    held := pg_catalog.array_to_string((pg_catalog.string_to_array(held, E'\n')
-        || pg_catalog.array_fill(''::text, ARRAY[pg_catalog.cardinality(frames)]))[:pg_catalog.cardinality(frames) - 1]
+    place := 2 * pg_catalog.cardinality(frames) - is_loop::int;
+    held := pg_catalog.array_to_string(
+        (pg_catalog.string_to_array(held, E'\n') || pg_catalog.array_fill(''::text, ARRAY[place]))[:place - 1]
         || CASE WHEN is_held THEN pg_catalog.concat_ws(' ', pg_catalog.gen_random_uuid(), line, frames[1]) END, E'\n');
     RETURN pg_catalog.mirror_set_config('endpoint.views', held, true) IS NULL;
 END $$;

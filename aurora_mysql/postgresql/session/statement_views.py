@@ -18,8 +18,8 @@ from aurora_mysql.postgresql.statement import Outcome, RowBatch, Session, change
 from aurora_mysql.postgresql.write.insert import InsertPlan
 from aurora_mysql.util.closing_stream import ClosingStream
 
-#: This is more than the mirror's stack can hold.
-_MAX_FRAMES = 4000
+#: The mirror's stack has no room for the functions of more lines of endpoint.views.
+_MAX_HOLDERS = 8000
 
 
 async def run_in_view(session: Session, entry: CachedStatement, run: Callable[[], Awaitable[Outcome]]) -> Outcome:
@@ -117,7 +117,7 @@ class CodeViews:
             self._close_shared()
         elif not (frames := _list_volatile_frames(call_stack, (await session.database.refresh(session.ctx)).added)):
             view = session.write_context.view
-        elif len(frames) <= len(holders) and _is_holder(holder := holders[len(frames) - 1], frames[0]):
+        elif holder := _find_holder(holders, frames):
             view = self._held.get(holder)
         else:
             view = self._share(session, token, frames)
@@ -136,7 +136,7 @@ class CodeViews:
 
     def _hold(self, session: Session, holders: Sequence[str]) -> None:
         """Open the views of the statements that have begun since the last request, and close those of ended ones."""
-        if len(holders) > _MAX_FRAMES:
+        if len(holders) > _MAX_HOLDERS:
             raise PgError("54001", "stack depth limit exceeded")
         tx = session.ctx.transaction
         for holder in [one for one, view in self._held.items() if one not in holders or view.tx is not tx]:
@@ -167,12 +167,16 @@ class CodeViews:
             self._held.popitem()[1].close()
 
 
-def _is_holder(holder: str, frame: str) -> bool:
-    """Return True if a line of endpoint.views describes the statement that runs in `frame`."""
-    line, _, announced = holder.partition(" ")[2].partition(" ")
-    function, _, place = frame.rpartition(" line ")
+def _find_holder(holders: Sequence[str], frames: Sequence[str]) -> str | None:
+    """Return the line of endpoint.views that describes the statement in the first of `frames`, if there is one."""
+    function, _, place = frames[0].rpartition(" line ")
+    index = 2 * len(frames) - 1 - place.endswith(" at FOR over SELECT rows")
+    if index >= len(holders):
+        return None
+    line, _, announced = holders[index].partition(" ")[2].partition(" ")
     is_same_line = place.endswith("variable initialization") if line == "0" else place.startswith(f"{line} at ")
-    return is_same_line and function == announced.rpartition(" line ")[0]
+    functions = [frame.rpartition(" line ")[0] for _, frame in list_frames(announced)]
+    return holders[index] if is_same_line and functions == [function] else None
 
 
 def _list_volatile_frames(call_stack: str, added: Builtins) -> list[str]:

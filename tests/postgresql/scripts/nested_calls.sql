@@ -38,6 +38,14 @@ SELECT forms();
 SELECT forms();
 DO $$ BEGIN PERFORM put() + seen(); END $$;
 DO $$ DECLARE a int; BEGIN a := seen(); INSERT INTO log VALUES (a); END $$;
+DO $$ DECLARE r record; total int := 0; BEGIN
+    FOR r IN SELECT seen() n FROM generate_series(1, 12) LOOP total := total + r.n + put() + seen(); END LOOP;
+    INSERT INTO log VALUES (total);
+END $$;
+CREATE TABLE t (v int);
+CREATE FUNCTION fill() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN NEW.v := put() + seen(); RETURN NEW; END $$;
+CREATE TRIGGER fill BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION fill();
+INSERT INTO t VALUES (0), (0) RETURNING v;
 SELECT max(n), count(*) FROM log;
 --- a row that the statement and then its function have changed is skipped
 CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 0), (2, 0);
