@@ -1,10 +1,10 @@
-"""Test the counter of a serial column across sessions, failovers and restarts. `scripts/sequences.sql` has more."""
+"""Test serial columns and setseed() across sessions and failovers. `scripts/sequences.sql` has more."""
 
 import psycopg
 import pytest
 
 from tests.support.cluster import wait_for
-from tests.support.postgresql import run_endpoint
+from tests.support.postgresql import WARM_EXECUTIONS, run_endpoint
 
 pytestmark = pytest.mark.cluster
 
@@ -45,3 +45,24 @@ def test_lowered_counters_outlast_failovers(programs, tmp_path):
             cluster.kill(cluster.writer())
             with wait_for(connect, 30, "the new writer", every_s=0.1) as pg:
                 assert insert(pg) == [6 + step, 101 + step, 7 + step, 100 + step]
+
+
+def test_a_warm_insert_stops_at_the_end_of_a_narrower_sequence(pg):
+    pg.execute("CREATE TABLE t (id serial PRIMARY KEY, v int); ALTER TABLE t ALTER id TYPE bigint")
+    pg.execute("SELECT setval('t_id_seq', %s)", [2**31 - 1 - 2 * WARM_EXECUTIONS])
+    for _ in range(2 * WARM_EXECUTIONS):
+        pg.execute("INSERT INTO t (v) VALUES (1)")
+    with pytest.raises(psycopg.errors.SequenceGeneratorLimitExceeded):
+        pg.execute("INSERT INTO t (v) VALUES (1)")
+
+
+def test_a_seed_does_not_reach_other_sessions(endpoint, database, pg):
+    pg.execute("CREATE TABLE t (id int); INSERT INTO t VALUES (1)")
+    pg.execute("CREATE FUNCTION draw() RETURNS float8 LANGUAGE sql AS 'SELECT random() FROM t'")
+    with endpoint.connect(database) as other:
+        own, others = set(), set()
+        for _ in range(3):
+            pg.execute("SELECT setseed(0.5)")
+            own.add(pg.execute("SELECT draw()").fetchone())
+            others.add(other.execute("SELECT draw()").fetchone())
+    assert (len(own), len(others)) == (1, 3)
