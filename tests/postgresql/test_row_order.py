@@ -63,6 +63,9 @@ def test_a_plain_nextval_has_the_values_and_errors_of_postgresql(pg, oracle):
     sql = "UPDATE t SET c = nextval(%s::regclass) WHERE id > 0 RETURNING c"
     for name in ("s", "t_id_seq", None):
         assert pg.execute(sql, [name]).fetchall() == oracle.execute(sql, [name]).fetchall()
+    sql = "UPDATE t SET c = nextval('s') %% 7 + %s::int WHERE id > 0 RETURNING c"
+    for step in (1, None, 2):
+        assert pg.execute(sql, [step]).fetchall() == oracle.execute(sql, [step]).fetchall()
 
 
 def test_a_trigger_of_copy_sees_the_id_of_its_row(pg):

@@ -9,13 +9,15 @@ from typing import NamedTuple
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.query.runner import use_mirror
 from aurora_mysql.postgresql.rows.expressions import Expressions, QueryScope, Readers, Texts
-from aurora_mysql.postgresql.tree import CLIENT_PARAM, Node
-from aurora_mysql.postgresql.write.row_expressions import Execution, make_column
+from aurora_mysql.postgresql.tree import CLIENT_PARAM, Node, walk
+from aurora_mysql.postgresql.write.row_expressions import Execution, RowExpressions, make_column
 from aurora_mysql.postgresql.write.row_order import REGCLASS, find_calls, read_relation_oid
 from aurora_mysql.redo.record import Row
 
 #: The column that stands for the result of a call. No range table entry or other input has its index.
 _RESULT = -3, 1
+#: The OID of the cast that an integer operand gets beside the call's bigint.
+_INT4_TO_INT8 = 481
 
 
 class _Call(NamedTuple):
@@ -50,17 +52,22 @@ def _split_call(scope: QueryScope, node: Node) -> tuple[Node, Node] | None:
 
 
 def _is_plain(node: Node) -> bool:
-    """Return True for a column or a constant. Beside NULL, which a parameter may be too, PostgreSQL drops the call."""
+    """Return True for an operand that can't fail. Beside a constant NULL, PostgreSQL may drop the call."""
+    if node["node"] == "FUNCEXPR" and node["funcid"] == _INT4_TO_INT8:
+        return _is_plain(node["args"][0])
     if node["node"] == "RELABELTYPE":
         return _is_plain(node["arg"])
-    return bool(node["node"] == "VAR" or (node["node"] == "CONST" and not node["constisnull"]))
+    if node["node"] == "CONST":
+        return not node["constisnull"]
+    return bool(node["node"] == "VAR" or node.get("paramkind") == CLIENT_PARAM)
 
 
 class NextValues:
     """A list of expressions that each begin with a call of nextval(), and have no other call that counts."""
 
-    def __init__(self, calls: Sequence[_Call]) -> None:
-        self._calls = calls
+    def __init__(self, calls: Sequence[_Call], param_indexes: Sequence[int], whole: RowExpressions) -> None:
+        """If one of the parameters at `param_indexes` is NULL, the mirror evaluates the `whole` expressions."""
+        self._calls, self._param_indexes, self._whole = calls, param_indexes, whole
         self.needs_mirror = any(call.outer is not None and call.outer.needs_mirror for call in calls)
 
     @classmethod
@@ -74,9 +81,12 @@ class NextValues:
             _Call(argument, None if outer["node"] == "VAR" else Expressions(scope, [outer], readers))
             for argument, outer in parts
         ]
-        return cls(calls)
+        params = [one for one in walk([outer for _, outer in parts]) if one.get("paramkind") == CLIENT_PARAM]
+        return cls(calls, [one["paramid"] - 1 for one in params], RowExpressions(scope, nodes, readers))
 
     async def evaluate(self, execution: Execution, row: Row) -> Texts:
+        if any(execution.params[at] is None for at in self._param_indexes):
+            return await self._whole.evaluate(execution, row)
         if execution.time_slice.is_over():
             await execution.time_slice.yield_now()
         oids = [await _find_oid(execution, call.argument) for call in self._calls]
