@@ -25,6 +25,7 @@ from aurora_mysql.postgresql.statement import Batch, Statement, change_write_con
 from aurora_mysql.postgresql.translate.call_counts import reads_all_input
 from aurora_mysql.postgresql.translate.scope import identify
 from aurora_mysql.postgresql.tree import Node, walk
+from aurora_mysql.postgresql.write.next_values import NextValues
 from aurora_mysql.postgresql.write.row_expressions import (
     Execution,
     RowExpressions,
@@ -161,7 +162,8 @@ class _SplitQuery:
         columns = SearchedColumns(len(early))
         conditions, values = columns.take(conditions), columns.take([one["expr"] for one in late], is_input)
         self._conditions = [RowExpressions(scope, [one], columns.readers) for one in conditions]
-        self._values = RowExpressions(scope, values, columns.readers)
+        next_values = NextValues.try_build(scope, values, columns.readers)
+        self._values = next_values or RowExpressions(scope, values, columns.readers)
         self.can_pass_inputs = all(find_input_type(one, scope.builtins) for one in columns.nodes)
         self._outputs = [*early, *columns.nodes]
         entries = [
