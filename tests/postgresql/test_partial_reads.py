@@ -140,3 +140,14 @@ def test_other_counts_are_refused(targets, sql):
     with endpoint.connect(database) as connection, pytest.raises(psycopg.errors.FeatureNotSupported) as raised:
         connection.execute(sql)
     assert raised.value.diag.message_hint
+
+
+def test_function_takes_no_lock_for_a_row_that_limit_leaves_unread(pg):
+    pg.execute("""CREATE TABLE job (id int PRIMARY KEY); INSERT INTO job SELECT generate_series(1, 4);
+        CREATE FUNCTION claim(int) RETURNS bool LANGUAGE sql AS 'SELECT pg_try_advisory_xact_lock($1)'""")
+    for query in (
+        "SELECT claim(id) FROM job UNION ALL SELECT claim(-id) FROM job",
+        "SELECT * FROM (SELECT claim(id) AS is_mine FROM job) q WHERE is_mine",
+    ):
+        assert run_statement(pg, f"{query} LIMIT 2") == "0A000"
+        assert len(pg.execute(f"{query} LIMIT 8").fetchall()) in (4, 8)

@@ -19,9 +19,15 @@ from aurora_mysql.postgresql.bind.value_types import Bound, NoOpcode, ValueType
 from aurora_mysql.postgresql.mirror.builtins import Builtins
 from aurora_mysql.postgresql.paging import list_tie_clauses, list_union_branches
 from aurora_mysql.postgresql.statement import Statement
-from aurora_mysql.postgresql.translate.call_counts import find_only_source, has_counted_calls, is_correlated
+from aurora_mysql.postgresql.translate.call_counts import (
+    find_only_source,
+    has_counted_calls,
+    is_correlated,
+    reads_all_input,
+)
 from aurora_mysql.postgresql.translate.context import DUCKDB_ONLY_VARIABLE
 from aurora_mysql.postgresql.translate.subqueries import find_outer_nodes
+from aurora_mysql.postgresql.translate.varying_code import may_leave_effects_without_tables
 from aurora_mysql.postgresql.tree import ALL, ANY, EXISTS, RTE_CTE, RTE_RELATION, RTE_SUBQUERY, SCALAR, WITH_TIES, Node
 from aurora_mysql.sql.bound_tree.calls import Cast
 from aurora_mysql.sql.bound_tree.conversions import make_text_sort_key
@@ -82,6 +88,11 @@ def enter_query(parent: RowScope, query: Node) -> tuple[RowScope, Select]:
     """Bind FROM and WHERE. Return the scope of the other clauses, and the query for :func:`finish_query`."""
     if any(query.get(name) for name in _OTHER_FORMS) or query["limitOption"] == WITH_TIES:
         raise NeedsDuckDB
+    if query.get("limitCount") and not reads_all_input(query) and not find_only_source(query):
+        # The sources are filled first. Only DuckDB notices whether their functions have then run for unread rows.
+        binding = parent.binding
+        if may_leave_effects_without_tables(query["rtable"], binding.builtins, binding.statement.schema.catalog):
+            raise NeedsDuckDB
     scope = parent.enter(query)
     sources: Join | Source | None = _bind_union(scope) if query.get("setOperations") else None
     for item in query["jointree"]["fromlist"] or ():

@@ -34,7 +34,7 @@ from aurora_mysql.sql.compiler.compiled_query import CompiledQuery
 
 CALL_FUNCTION = "pg_call"
 #: The message with which generated SQL fails if it leaves out rows for which it may have called nextval().
-EARLY_CALLS = "nextval() in this part of a query that LIMIT or EXISTS ends early"
+EARLY_CALLS = "a function with effects in this part of a query that LIMIT or EXISTS ends early"
 #: Tests set this variable to check that native functions are only an optimization.
 MIRROR_ONLY_VARIABLE = "AURORA_MYSQL_POSTGRESQL_MIRROR_ONLY"
 #: Tests set this variable to send the queries of small tables to DuckDB, as if they were large.
@@ -73,7 +73,7 @@ class Translation:
         self.uses_duckdb = True
         #: Whether subqueries get the conditions of the CASE, COALESCE, AND or OR around them, which makes them slower.
         self.guards_subqueries = False
-        #: Set while the translated rows have calls of nextval() that no enclosing LIMIT would stop in time.
+        #: Set while the translated rows have calls with effects that no enclosing LIMIT would stop in time.
         self.has_early_calls = False
         self.uses_native_functions = not os.environ.get(MIRROR_ONLY_VARIABLE)
         self.params: Sequence[Value] = ()

@@ -13,7 +13,7 @@ from aurora_mysql.postgresql.translate.scope import Select, SqlScope, Subquery, 
 from aurora_mysql.postgresql.translate.set_functions import translate_function_scan
 from aurora_mysql.postgresql.translate.set_operations import get_cte_name, translate_set_operation
 from aurora_mysql.postgresql.translate.tables import translate_relation
-from aurora_mysql.postgresql.translate.varying_code import may_call_nextval
+from aurora_mysql.postgresql.translate.varying_code import may_call_nextval, may_leave_effects
 from aurora_mysql.postgresql.tree import RTE_CTE, RTE_FUNCTION, RTE_RELATION, RTE_SUBQUERY, RTE_VALUES, Node, walk
 
 #: By JoinType.
@@ -44,6 +44,7 @@ def _translate_condition(scope: SqlScope, node: Node) -> str:
     if wanted_rows is not None and not is_one_row(scope.query):
         catalog = scope.translation.statement.schema.catalog
         scope.translation.has_early_calls |= calls_nextval(node, builtins) or may_call_nextval(node, builtins, catalog)
+        scope.translation.has_early_calls |= may_leave_effects(node, builtins, catalog)
     if node.get("boolop") != "and":
         return scope.translate_sql(node)
     operands = sorted(list_operands(node), key=lambda one: has_counted_calls(one, builtins))

@@ -31,6 +31,7 @@ from aurora_mysql.postgresql.translate.set_operations import translate_ctes
 from aurora_mysql.postgresql.translate.tables import translate_stored_column
 from aurora_mysql.postgresql.translate.ties import list_ties
 from aurora_mysql.postgresql.translate.values import Value, fail_if
+from aurora_mysql.postgresql.translate.varying_code import may_leave_effects
 from aurora_mysql.postgresql.translate.windows import translate_window_function
 from aurora_mysql.postgresql.tree import WITH_TIES, Node, walk
 
@@ -61,7 +62,7 @@ def translate_query(parent: SqlScope, query: Node) -> Select:
     select = _translate_steps(parent, query)
     # Only a query further out knows how many of these rows are read.
     is_open = parent.wanted_rows == UNKNOWN_ROWS and (
-        translation.has_early_calls or calls_nextval(_list_late_targets(query), translation.builtins)
+        translation.has_early_calls or _has_effects(translation, _list_late_targets(query))
     )
     translation.has_early_calls = outer or is_open
     return select
@@ -134,8 +135,14 @@ def _has_late_calls(parent: SqlScope, query: Node) -> bool:
     if query["limitCount"] or parent.wanted_rows is not None:
         subqueries = [node["subselect"] for node in walk(targets) if node["node"] == "SUBLINK"]
         correlated = [one for one in subqueries if one["rtable"] and is_correlated(one)]
-        parent.translation.has_early_calls |= calls_nextval(correlated, builtins)
+        parent.translation.has_early_calls |= _has_effects(parent.translation, correlated)
     return True
+
+
+def _has_effects(translation: Translation, root: object) -> bool:
+    """Return True if further calls are refused. Those of a function that only takes a sequence's value leave a gap."""
+    builtins = translation.builtins
+    return calls_nextval(root, builtins) or may_leave_effects(root, builtins, translation.statement.schema.catalog)
 
 
 def _list_late_targets(query: Node) -> list[Node]:
@@ -144,7 +151,7 @@ def _list_late_targets(query: Node) -> list[Node]:
 
 
 def _refuse_unread_rows(scope: SqlScope, select: Select, wanted_rows: int | None) -> Select:
-    """Fail at the first row that is not read, if DuckDB calls nextval() for it and PostgreSQL would not."""
+    """Fail at the first row that is not read, if DuckDB makes a call with effects for it and PostgreSQL would not."""
     if not scope.translation.has_early_calls:
         return select
     offset, limit = _translate_counts(scope) if "limitCount" in scope.query else ("", "")

@@ -5,6 +5,7 @@ Most authors declare no volatility. A query that called all their functions for 
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from collections.abc import Mapping
 
@@ -15,6 +16,8 @@ from aurora_mysql.postgresql.translate.call_counts import list_functions
 
 #: Code with one of these words runs unknown text, or shows the client each of its calls.
 _VISIBLE_WORDS = frozenset(("execute", "notice", "warning", "info", "notify", "set"))
+_TABLE_WORDS = ("from", "insert", "update", "merge", "table", "execute", "notify")
+_LASTING_EFFECT = re.compile(r"setval|pg_notify|pg_(try_)?advisory_.*")
 
 
 def may_vary(root: object, builtins: Builtins, catalog: Catalog) -> bool:
@@ -35,12 +38,29 @@ def may_vary(root: object, builtins: Builtins, catalog: Catalog) -> bool:
 
 def may_call_nextval(root: object, builtins: Builtins, catalog: Catalog) -> bool:
     """Return True if the text of an expression's volatile functions, or of those that they call, has nextval()."""
+    return "nextval" in _list_reached_names(root, builtins, catalog)
+
+
+def may_leave_effects(root: object, builtins: Builtins, catalog: Catalog) -> bool:
+    """Return True if that text sets a sequence, sends a notification or uses an advisory lock."""
+    return any(map(_LASTING_EFFECT.fullmatch, _list_reached_names(root, builtins, catalog)))
+
+
+def may_leave_effects_without_tables(root: object, builtins: Builtins, catalog: Catalog) -> bool:
+    """Return True if the text has such effects, and DuckDB can call it because it has no statement on a table."""
+    names = _list_reached_names(root, builtins, catalog)
+    return any(map(_LASTING_EFFECT.fullmatch, names)) and names.isdisjoint(_TABLE_WORDS)
+
+
+def _list_reached_names(root: object, builtins: Builtins, catalog: Catalog) -> set[str]:
+    code = [one for one in list_functions(root, builtins) if one.is_volatile and one.may_use_tables]
+    if not code:
+        return set()
     bodies: dict[str, list[str]] = defaultdict(list)
     for (_, kind, _), one in catalog.objects.items():
         if kind == "FUNCTION":
             bodies[one.name] += one.statements[:1]
-    code = (one for one in list_functions(root, builtins) if one.is_volatile and one.may_use_tables)
-    return "nextval" in _follow_names({function.name.partition(".")[2] for function in code}, bodies)
+    return _follow_names({function.name.partition(".")[2] for function in code}, bodies)
 
 
 def _follow_names(start: set[str], sources: Mapping[str, list[str]]) -> set[str]:

@@ -145,7 +145,7 @@ class QueryUse:
 
         In an inner join, PostgreSQL's plan decides whether an empty side keeps the other from being read.
         """
-        items, rtable = query["jointree"]["fromlist"] or (), list(query["rtable"] or ())
+        items, rtable = query["jointree"]["fromlist"] or [], list(query["rtable"] or ())
         if len(items) != 1 or query["commandType"] != SELECT:
             return None
         left, dropped = items[0], set[int]()
