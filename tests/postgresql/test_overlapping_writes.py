@@ -5,7 +5,7 @@ from contextlib import closing
 import pytest
 
 from tests.postgresql.concurrent.comparison import Verdict, describe
-from tests.postgresql.concurrent.databases import EndpointDatabase, ReferenceDatabase
+from tests.postgresql.concurrent.databases import ReferenceDatabase
 from tests.postgresql.concurrent.known import has_reused_key, watch_keys
 from tests.postgresql.concurrent.script import parse_script
 from tests.postgresql.concurrent.tester import Tester
@@ -57,11 +57,10 @@ def test_statement_triggers_fire_before_a_locking_subquery_and_after_the_table_l
     assert tester.counts["waits"] == len(cases) and not tester.counts["errors"]
 
 
-def test_a_new_row_hides_the_snapshot_row_with_its_key(endpoint):
-    script = parse_script(REUSED_KEY.format(key=1))
-    with closing(EndpointDatabase(endpoint, script.schema)) as database:
-        events = database.run(script)
-    assert [event.rows for event in events[4:]] == [["1 11", "2 20"], [], ["1 11"], ["t 1 11"]]
+def test_the_tester_excuses_40001_after_a_reused_key(endpoint, reference):
+    with closing(Tester(endpoint, reference)) as tester:
+        outcome = tester.run(parse_script(REUSED_KEY.format(key=1)))
+    assert (outcome.verdict, outcome.ours.at, outcome.ours.status) == (Verdict.REUSED_KEY, 4, "40001")
 
 
 @pytest.mark.parametrize(("key", "excused"), [(1, [3, 4, 5]), (3, [])])
@@ -69,4 +68,6 @@ def test_the_tester_excuses_only_the_transaction_that_has_reused_a_key(reference
     script = watch_keys(parse_script(REUSED_KEY.format(key=key)))
     with closing(ReferenceDatabase(reference, script.schema)) as database:
         events = database.run(script)
-    assert [event.at for event in events if has_reused_key(script, events, event)] == excused
+    failures = [event._replace(status="40001") for event in events[:-1]]
+    assert [event.at for event in failures if has_reused_key(script, events, event)] == excused
+    assert not any(has_reused_key(script, events, event) for event in events)
