@@ -145,6 +145,20 @@ def test_warm_writes_of_a_tree_leave_the_core_only_if_the_order_of_keys_matters(
     assert endpoint.cluster.query(counted)[0][0] - before == len(native)
 
 
+def test_warm_actions_fire_the_statement_triggers_of_a_table_without_children(pg):
+    pg.execute("""
+        CREATE TABLE p (id int PRIMARY KEY); CREATE TABLE c (p int REFERENCES p ON DELETE CASCADE ON UPDATE CASCADE);
+        CREATE INDEX ON c (p); CREATE TABLE log (event text); INSERT INTO p SELECT generate_series(1, 99);
+        CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql
+            AS 'BEGIN INSERT INTO log VALUES (TG_OP); RETURN NULL; END';
+        CREATE TRIGGER note AFTER DELETE OR UPDATE ON c EXECUTE FUNCTION note()""")
+    count = WARM_EXECUTIONS + 2
+    for key in range(1, count + 1):
+        pg.execute("UPDATE p SET id = %s WHERE id = %s", [key + 100, key])
+        pg.execute("DELETE FROM p WHERE id = %s", [key + 100])
+    assert dict(pg.execute("SELECT event, count(*) FROM log GROUP BY 1")) == {"UPDATE": count, "DELETE": count}
+
+
 def test_a_mysql_trigger_cascades_to_a_child_that_the_snapshot_lacks(endpoint, pg):
     pg.execute("""
         CREATE TABLE parent (id int PRIMARY KEY); CREATE TABLE request (id int PRIMARY KEY);

@@ -143,7 +143,8 @@ class _Builder:
     def __init__(self, session: Session, target: Target) -> None:
         table = target.table
         runs_rules = has_rules(table) and target.scope.tree["commandType"] != DELETE
-        if target.triggers or table.postgresql_triggers or table.postgresql.query or runs_rules:
+        has_triggers = target.triggers or table.postgresql_triggers or target.keys.timing.fires_triggers
+        if has_triggers or table.postgresql.query or runs_rules:
             raise NeedsDuckDB
         self._ctx, self._target, self.root = session.ctx, target, _start(target.scope)
         self._width = len(target.table.columns)

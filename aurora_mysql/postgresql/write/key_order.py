@@ -32,12 +32,14 @@ class _Step(NamedTuple):
 class KeyTiming(NamedTuple):
     """Whether the keys must wait for the end of a write, and for the end of a larger statement that it is a part of.
 
-    With `has_order`, the core must decline the write if it reaches a child.
+    With `has_order`, the core must decline the write if it reaches a child. With `fires_triggers`, an action fires
+    a child table's statement triggers, even if it finds no row.
     """
 
     waits: bool
     waits_as_part: bool
     has_order: bool
+    fires_triggers: bool
 
 
 def choose_timing(scope: Scope, *, has_mysql_triggers: bool, calls_code: bool) -> KeyTiming:
@@ -63,7 +65,14 @@ def choose_timing(scope: Scope, *, has_mysql_triggers: bool, calls_code: bool) -
     has_order = waits and any(depends_on_order(catalog, table, one, checks_first=one is None) for one in changes)
     # If a later part changes a new row's parent, PostgreSQL's check fails before the action can reach that row.
     effects = {find_effect(key, is_deletion=one) for key in table.foreign_keys for one in (False, True)}
-    return KeyTiming(waits, waits or acts or bool(events - {"DELETE"} and effects - {"CHECK"}), has_order)
+    waits_as_part = waits or acts or bool(events - {"DELETE"} and effects - {"CHECK"})
+    fires_triggers = has_order and any(
+        not trigger.is_row
+        for changed in changes
+        for child, key in list_affected_keys(catalog, table, changed)
+        for trigger in list_triggers(child, find_effect(key, is_deletion=changed is None))
+    )
+    return KeyTiming(waits, waits_as_part, has_order, fires_triggers)
 
 
 def find_effect(key: ForeignKey, *, is_deletion: bool) -> Effect:
