@@ -103,9 +103,13 @@ class RowExpressions:
         self._scope, self._readers = scope, {**scope.readers, **(readers or {})}
         self._subqueries: list[_Subquery] = []
         self.calls = find_calls(scope, list(nodes))
-        self._with_queries = frozenset(list_references(list(nodes), 0))
+        is_shared = any(one.get("paramkind") == ASSIGNMENT_PARAM for one in walk(list(nodes)))
+        # The subquery of `SET (a, b) = (...)` is in a hidden entry of the clause, and not in the expressions.
+        entries = (scope.tree["onConflict"] or {}).get("onConflictSet") if is_shared else None
+        hidden = [entry for entry in entries or () if entry["resjunk"]]
+        self._with_queries = frozenset(list_references([*nodes, *hidden], 0))
         # A subquery that is assigned to several columns would run for each of them.
-        is_whole = not self.calls and any(one.get("paramkind") == ASSIGNMENT_PARAM for one in walk(list(nodes)))
+        is_whole = not self.calls and is_shared
         outer = nodes if is_whole else self._replace_subqueries(list(nodes))
         count = len(self._subqueries)
         values = {(_SUBQUERY_INDEX, at + 1): itemgetter(at - count) for at in range(count)}

@@ -82,6 +82,7 @@ WITH w AS (SELECT note(1) n) INSERT INTO u VALUES (1, 1), (2, 2) ON CONFLICT (id
 WITH w AS (SELECT note(2) n) INSERT INTO u VALUES (1, 1) ON CONFLICT (id) DO UPDATE SET v = (SELECT n FROM w) WHERE u.v > 5;
 WITH w AS (SELECT note(3) n), x AS (TABLE w) INSERT INTO u VALUES (3, 0), (1, 0), (2, 0)
     ON CONFLICT (id) DO UPDATE SET v = (SELECT n + u.id FROM x) WHERE u.v < (SELECT n FROM w) RETURNING *;
+WITH w AS (SELECT note(30) n) INSERT INTO u VALUES (1, 0) ON CONFLICT (id) DO UPDATE SET (id, v) = (SELECT 1, n FROM w) RETURNING *;
 WITH w AS (SELECT note(4) n) SELECT * FROM few LEFT JOIN w ON n = id WHERE id = 99;
 WITH w AS (SELECT note(5) n) SELECT * FROM few LEFT JOIN w ON n = id LEFT JOIN u USING (id) WHERE few.id = 5 AND n > 0;
 SELECT array_agg(n ORDER BY at) FROM log;
