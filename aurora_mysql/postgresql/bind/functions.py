@@ -28,6 +28,8 @@ _TIMES = ("date", "timestamp", "timestamptz")
 _CASTS = ("int2", "int4", "int8", "numeric", "float4", "float8", "text", "varchar", "bpchar", *_TIMES)
 #: The families whose text the core prints and reads as PostgreSQL does.
 _PRINTED = ("text", "bool", "int", "numeric", "real", "double", "uuid", "enum", "json", "jsonb", *_TIMES)
+#: A view has the last three in place of the keywords. See `mirror/clock.sql`.
+_CLOCKS = ("now", "transaction_timestamp", "current_date", "current_timestamp", "localtimestamp")
 _SPACE = Constant(sql_types.STRING, value=" ")
 _ADD_MONTHS, _ADD_MICROSECONDS = opcodes.Date.add_months(1), opcodes.Date.add_microseconds(1)
 
@@ -97,8 +99,8 @@ def _bind_function(scope: RowScope, node: Node) -> Bound:
     binding, nodes = scope.binding, node["args"] or []
     function, result = binding.builtins.functions.get(node["funcid"]), binding.find_type(node["funcresulttype"])
     name = "" if function is None or node["funcretset"] else function.name
-    if name in ("now", "transaction_timestamp"):
-        return read_clock(binding, types.TIMESTAMPTZ)
+    if name in _CLOCKS and all(one["node"] == "CONST" for one in nodes):
+        return read_clock(binding, result.oid)
     if name == "gen_random_uuid":
         return generate_uuid(binding)
     if name in _CASTS and nodes:

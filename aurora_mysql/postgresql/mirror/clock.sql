@@ -20,16 +20,15 @@ RETURN greatest(now(), nullif(mirror_current_setting('endpoint.statement_time', 
 -- The catalogs show the keywords in views, domains, the defaults of parameters and parsed bodies.
 CREATE FUNCTION mirror_unpin_clock(definition text) RETURNS text IMMUTABLE STRICT LANGUAGE plpgsql AS $$
 DECLARE
-    name text;
-    with_precision text;
+    name CONSTANT text := '"(current_date|current_time|current_timestamp|localtime|localtimestamp)"';
+    rounding CONSTANT text := '::time\w*(\(\d\)) with\w* time zone';
+    -- The last group copies all else. It takes strings and qualified names whole, since those are the user's.
+    pattern CONSTANT text := '%1$s\(\)|\(%1$s\(\d\)\)%2$s|%1$s\(\d\)%2$s|(''[^'']*''|\.?"[^"]*"|[^''"(.]+|.)';
 BEGIN
     IF definition !~ '"(current_|local)[a-z]+"\(' THEN RETURN definition; END IF;
-    FOREACH name IN ARRAY '{current_date,current_time,current_timestamp,localtime,localtimestamp}'::text[] LOOP
-        definition := pg_catalog.replace(definition, pg_catalog.format('"%s"()', name), pg_catalog.upper(name));
-        with_precision := pg_catalog.format('(?:\("%s"\(\d\)\)|"%1$s"\(\d\))::time\w*(\(\d\)) with\w* time zone', name);
-        definition := pg_catalog.regexp_replace(definition, with_precision, pg_catalog.upper(name) || '\1', 'g');
-    END LOOP;
-    RETURN definition;
+    RETURN (
+        SELECT pg_catalog.string_agg(coalesce(part[6], pg_catalog.upper(pg_catalog.array_to_string(part, ''))), '' ORDER BY place)
+        FROM pg_catalog.regexp_matches(definition, pg_catalog.format(pattern, name, rounding), 'g') WITH ORDINALITY parts (part, place));
 END $$;
 
 DO $$

@@ -46,3 +46,10 @@ CREATE TABLE c (v text, l text GENERATED ALWAYS AS (lower(v)) STORED, u text GEN
 INSERT INTO c SELECT chr(i) FROM generate_series(1, 8600) i WHERE lower(chr(i)) <> upper(chr(i));
 INSERT INTO c VALUES ('STRAẞE İ ᾳ ß') RETURNING *;
 SELECT v FROM c WHERE l <> lower(v) OR u <> upper(v);
+--- a string that resembles the clock's functions stays as it is
+CREATE TABLE quoted (id int, "it's" text DEFAULT '"current_date"()' CHECK ("it's" <> '"localtime"()'));
+INSERT INTO quoted (id) VALUES (1) RETURNING *;
+INSERT INTO quoted VALUES (2, '"localtime"()');
+CREATE VIEW quoting AS SELECT "it's", CURRENT_DATE > '2001-01-01' AS later, 'a''"current_date"()' AS t, LOCALTIMESTAMP(0) = now()::timestamp(0) AS same, CURRENT_TIMESTAMP = now() AS exact FROM quoted;
+SELECT * FROM quoting;
+SELECT pg_get_viewdef('quoting'), pg_get_viewdef('quoting', true);
