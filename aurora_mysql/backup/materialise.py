@@ -116,7 +116,7 @@ def replay(
     for batch in _batches(commits):
         for commit in batch:
             counters.record_commit(commit)
-        applier.apply(batch, counters.encode_if_changed())
+        applier.apply(batch, counters.encode_if_changed(batch[-1].lsn))
         unsaved_bytes = max(applier.unsaved_bytes, applier.reclaimable_bytes)
         if unsaved_bytes * _CHECKPOINT_DIVISOR >= column_store.memory.normal_bytes:
             applier.checkpoint()

@@ -16,6 +16,7 @@ from aurora_mysql.engine.gtid_tags import SLOT_COUNT_ID
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.redo.batch import CommitBatch
 from aurora_mysql.redo.record import Commit
+from aurora_mysql.util.lsn import Lsn
 
 #: Exclusive upper bound of generated values.
 AUTO_INCREMENT_LIMIT = 2**64 - 1
@@ -65,6 +66,8 @@ class AutoIncrement:
             self.counters.record_logged(table_id, value)
         #: The next hidden key of tables that don't take them from their counters. It is not logged.
         self._next_separate_key: dict[int, int] = {}
+        #: For each lowering that the DuckDB file may still lack, its LSN, the table's id and the former counter.
+        self._lowerings: list[tuple[Lsn, int, int]] = []
         self._is_packed = True
 
     def next(self, table: Table, count: int = 1, *, step: int = 1, offset: int = 1, as_sequence: bool = False) -> int:
@@ -179,7 +182,8 @@ class AutoIncrement:
         if commit.counters and max(commit.counters) >= _FIRST_LOWERING_MARK and list_lowered(commit.counters):
             # A batch has only the highest value of each counter.
             for single in [commit] if isinstance(commit, Commit) else commit.commits:
-                for table_id in list_lowered(single.counters):
+                for table_id, former in list_lowered(single.counters).items():
+                    self._lowerings.append((single.lsn, table_id, max(former, self.counters.get(table_id))))
                     self._clear_counter(table_id)
                 self._record_logged(single.counters)
         else:
@@ -209,10 +213,17 @@ class AutoIncrement:
         self.counters.forget(_FIRST_LOWERING_MARK + table_id)
         self._next_separate_key.pop(table_id, None)
 
-    def encode_if_changed(self) -> bytes | None:
-        """Return all counters encoded, or None if no commit has changed them since the last call."""
+    def encode_if_changed(self, lsn: Lsn) -> bytes | None:
+        """Return all counters encoded for a file at `lsn`, or None if no commit has changed them since the last call.
+
+        A counter may be ahead of that LSN, but not below it: a restore may stop before a later commit lowers it.
+        """
         if self._is_packed:
             return None
-        self._is_packed = True
-        packed: bytes = msgpack.packb(self.counters.get_all())
+        values = self.counters.get_all()
+        self._lowerings = [lowering for lowering in self._lowerings if lowering[0] > lsn]
+        for _, table_id, former in self._lowerings:
+            values[table_id] = max(values.get(table_id, 0), former)
+        self._is_packed = not self._lowerings
+        packed: bytes = msgpack.packb(values)
         return packed

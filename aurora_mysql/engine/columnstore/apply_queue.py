@@ -72,7 +72,7 @@ class ApplyQueue:
         applier: Applier,
         options: EngineOptions,
         *,
-        counters: Callable[[], bytes | None],
+        counters: Callable[[Lsn], bytes | None],
         layout_of: Callable[[Table], ArrowLayout],
         before_apply: Callable[[Lsn], Awaitable[None]],
         on_applied: Callable[[list[CommitBatch]], None],
@@ -476,8 +476,9 @@ class ApplyQueue:
             late_s = self._options.checkpoint_after_s
             self._overdue_timer = asyncio.get_running_loop().call_later(late_s, self._mark_overdue)
         await self._before_apply(batch[-1].lsn)
+        counters = self._counters(batch[-1].lsn)
         apply = partial(
-            self._applier.apply, counters=self._counters(), urgent=bool(self._waiters), merged=set(self._kept_merged)
+            self._applier.apply, counters=counters, urgent=bool(self._waiters), merged=set(self._kept_merged)
         )
         await asyncio.get_running_loop().run_in_executor(self._thread, lambda: apply([one.join() for one in batch]))
         self.deferral.record_batch()

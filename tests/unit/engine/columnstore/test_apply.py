@@ -261,7 +261,7 @@ class Queue:
         self.queue = ApplyQueue(
             self.applier,
             replace(OPTIONS, **options),
-            counters=lambda: None,
+            counters=lambda _: None,
             layout_of=ArrowLayout,
             before_apply=_nothing_to_pin,
             on_applied=lambda batch: self.applied.append([c.lsn for c in batch]),
