@@ -23,6 +23,7 @@ from aurora_mysql.postgresql.write.events import EventRun, is_written, postpone_
 from aurora_mysql.postgresql.write.execution import check_write, run_write
 from aurora_mysql.postgresql.write.initial_values import compute_initial_values, plan_initial_values
 from aurora_mysql.postgresql.write.matches import Found, MatchFinder
+from aurora_mysql.postgresql.write.next_values import NextValues
 from aurora_mysql.postgresql.write.returning import ReturnedRows, plan_returning
 from aurora_mysql.postgresql.write.row_expressions import Execution, RowExpressions, SearchedColumns, meets_conditions
 from aurora_mysql.postgresql.write.row_order import (
@@ -94,6 +95,7 @@ class ChangePlan:
         is_batch = not (is_observed or has_triggers or tree["hasSubLinks"]) and len(items) == len(late)
         is_batch &= self._late_values.needs_mirror
         self._batch_values = Expressions(scope, late, columns.readers) if is_batch else None
+        self._next_values = NextValues.try_build(scope, late, columns.readers) if is_batch else None
         self._returning = plan_returning(scope, returned, columns.readers, is_row_wise=has_order)
         self._values_start = self._width + len(columns.nodes)
         early, reads_other_rows = [nodes[at] for at in self._early], tree["hasSubLinks"] or len(tree["rtable"]) > 1
@@ -138,7 +140,8 @@ class ChangePlan:
             for at, early in enumerate(await self._compute_early(execution, batch)):
                 if self._batch_values is not None and not run.late:
                     locked = await self._finder.lock_unchanged(tx, found, islice(batch, at, None))
-                    run.late += await self._batch_values.evaluate(execution.session, execution.params, locked)
+                    late = await self._next_values.evaluate_all(execution, locked) if self._next_values else None
+                    run.late += late or await self._batch_values.evaluate(execution.session, execution.params, locked)
                 if (row := await self._change_row(run, found, batch[at], early)) is not None:
                     count += 1
                     if self._command == "DELETE" and target.is_referenced:

@@ -99,6 +99,25 @@ class NextValues:
             texts.append(text)
         return texts
 
+    async def evaluate_all(self, execution: Execution, rows: Sequence[Row]) -> list[Texts] | None:
+        """Make the calls of all rows first, so that each expression takes one request. A NULL input gives None."""
+        oids = [await _find_oid(execution, call.argument) for call in self._calls]
+        if None in oids or any(execution.params[at] is None for at in self._param_indexes):
+            return None
+        caller, results = execution.session.mirror.caller, list[Texts]()
+        assert caller is not None
+        for _ in rows:
+            if execution.time_slice.is_over():
+                await execution.time_slice.yield_now()
+            results.append([await caller.answer("nextval", [oid]) for oid in oids])
+        for at, call in enumerate(self._calls):
+            if call.outer is not None:
+                inputs = [(*row, texts[at]) for row, texts in zip(rows, results, strict=True)]
+                values = await call.outer.evaluate(execution.session, execution.params, inputs)
+                for texts, (value,) in zip(results, values, strict=True):
+                    texts[at] = value
+        return results
+
 
 async def _find_oid(execution: Execution, argument: Node) -> str | None:
     """Return the text of a sequence's OID. The mirror looks up a name once for each execution."""
