@@ -5,8 +5,9 @@ from __future__ import annotations
 import datetime as dt
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, contextmanager
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import cached_property
+from types import MappingProxyType
 from typing import NamedTuple, Protocol, TypedDict, Unpack, runtime_checkable
 
 from aurora_mysql.catalog.model import Catalog, ForeignKey, Index, Table
@@ -193,8 +194,7 @@ class Postponed:
     is_for_part: bool = False
 
 
-@dataclass(slots=True)
-class WriteContext:
+class WriteContext(NamedTuple):
     """The enclosing statements ask this of a write. The statements of a function begin with an empty context.
 
     Attributes:
@@ -212,7 +212,7 @@ class WriteContext:
 
     view: StatementView | None = None
     outer_view: StatementView | None = None
-    transition_tables: Mapping[str, tuple[str, str]] = field(default_factory=dict)
+    transition_tables: Mapping[str, tuple[str, str]] = MappingProxyType({})
     postponed: Postponed | None = None
     busy_tables: tuple[Table, ...] = ()
     is_in_query: bool = False
@@ -245,7 +245,7 @@ def get_demand(session: Session, statement: Statement) -> Demand:
 @contextmanager
 def change_write_context(session: Session, **changes: Unpack[_Changes]) -> Iterator[None]:
     outer = session.write_context
-    session.write_context = replace(outer, **changes)
+    session.write_context = outer._replace(**changes)
     try:
         yield
     finally:
@@ -309,6 +309,8 @@ class Session(Protocol):
     client: Client
     sequences: SessionSequences
     write_context: WriteContext
+    #: Counts the writes, locks and notifications of functions, and their calls of setval().
+    effect_count: int
 
     @property
     def mirror(self) -> MirrorConnection: ...

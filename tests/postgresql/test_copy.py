@@ -95,7 +95,11 @@ def test_the_end_marker_is_data_in_csv(pg, oracle):
     # Before version 18, psql sends the line that ends its input.
     pg.execute("SET application_name = psql")
     warnings.clear()
-    assert (load_texts(b"x\n\\.\n"), warnings) == (["x"], ["01000"])
+    if oracle.info.server_version < 180000:
+        assert (load_texts(b"x\n\\.\n"), warnings) == (["x"], ["01000"])
+    else:
+        with pytest.raises(psycopg.errors.FeatureNotSupported):
+            load_texts(b"x\n\\.\n")
     assert load_texts(b'x\n"\\."\n') == load_texts(b"x\n\\.") == ["\\.", "x"]
 
 

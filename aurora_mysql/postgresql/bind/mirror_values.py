@@ -30,6 +30,8 @@ class Inputs(list[Value]):
     def __init__(self, values: Sequence[Value], session: Session, params: Parameters) -> None:
         super().__init__(values)
         self.session, self.params = session, params
+        #: The number of the calls of functions that may use tables, and that of the last one with an effect.
+        self.call_count = self.last_effect_call = 0
 
 
 class MirrorValues:
@@ -89,8 +91,12 @@ def ask_mirror(scope: RowScope, node: Node) -> Bound:
         inputs = run.params
         assert isinstance(inputs, Inputs)
         if (rows := values.format([arguments])) is not None:
+            effect_count = inputs.session.effect_count
             with change_write_context(inputs.session, is_in_query=True):
                 (texts,) = await values.evaluator.evaluate(inputs.session, inputs.params, rows)
+            inputs.call_count += uses_tables and is_volatile
+            if inputs.session.effect_count > effect_count:
+                inputs.last_effect_call = inputs.call_count
             if (result := codec.decode(texts)) is not None:
                 return result[0]
         raise RestartInDuckDB

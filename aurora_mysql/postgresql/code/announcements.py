@@ -1,4 +1,4 @@
-"""Write the conditions with which volatile PL/pgSQL tells the session whose read view its STABLE functions use.
+"""Write the conditions with which volatile code tells the session whose read view its STABLE functions use.
 
 The mirror's planner reduces each condition to false unless the functions have the volatility for which it matters.
 """
@@ -19,11 +19,7 @@ class Announcer:
     def __init__(self, source: str, tokens: Sequence[Token]) -> None:
         self._line_ends = [at for at, character in enumerate(source) if character == "\n"]
         #: The names of the calls that nothing has announced yet, by their offsets.
-        self._calls = {
-            one.start: one.name
-            for one, following in pairwise(tokens)
-            if following.text == "(" and one.kind in ("word", "quoted")
-        }
+        self._calls = {one.start: one.name for one in list_calls(tokens)}
         #: Line 0 has all names. It stands for the declarations, whose lines a call stack doesn't always tell.
         self._by_line: dict[int, set[str]] = defaultdict(set, {0: set(self._calls.values())})
         for offset, name in self._calls.items():
@@ -63,6 +59,23 @@ class Announcer:
         holds = f"pg_catalog.mirror_has_both({_write_array(names)})" if is_whole else "false"
         needed = f"pg_catalog.mirror_has_both({_write_array(neighbours)})"
         return f"{condition} OR {needed} AND pg_catalog.mirror_hold_view({line}, {holds}, false)"
+
+
+def list_calls(tokens: Sequence[Token]) -> list[Token]:
+    """Return the tokens that may be the names of called functions."""
+    return [one for one, following in pairwise(tokens) if following.text == "(" and one.kind in ("word", "quoted")]
+
+
+def write_sql_announcement(query: Sequence[Token], number: int, builtin_names: Collection[str]) -> str:
+    """Return the statement that holds a view for the statement `number` of a volatile function in SQL, if it needs one.
+
+    A function with such a statement is not inlined, so calls of built-in functions don't count.
+    """
+    names = {one.name for one in list_calls(query) if one.name not in builtin_names}
+    if len(names) < 2:
+        return ""
+    condition = f"pg_catalog.mirror_has_both({_write_array(names)})"
+    return f"SELECT pg_catalog.mirror_hold_view({number}, true, false) WHERE {condition}; "
 
 
 def is_plain_value(expression: Sequence[Token]) -> bool:

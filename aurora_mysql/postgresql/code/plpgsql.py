@@ -6,7 +6,6 @@ to find the embedded SQL, and the variables that are in scope there. The result 
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
@@ -19,13 +18,13 @@ from aurora_mysql.postgresql.code.embedded_sql import (
     needs_session,
     uses_session,
 )
+from aurora_mysql.postgresql.code.replaced_calls import REPLACED_FUNCTION
 from aurora_mysql.postgresql.code.requests import LOOP_ROWS, REPEAT_MARK, Options, Use, write_request
 from aurora_mysql.postgresql.code.setting_names import find_setting
 from aurora_mysql.postgresql.lexer import Token, quote_literal, split_tokens, tokenize
 
 _LIST_ENDS = ("END", "ELSE", "ELSIF", "ELSEIF", "WHEN", "EXCEPTION")
 _WITHOUT_SQL = ("NULL", "GET", "FETCH", "MOVE", "CLOSE", "CALL")
-_REPLACED_FUNCTION = re.compile(r"\bREPLACE\s+FUNCTION\s+(?:\w+\.)?(\w+)\s*\(", re.IGNORECASE)
 _NEW_OBJECTS = ("EXTENSION", "FUNCTION", "AGGREGATE", "TYPE", "DOMAIN")
 #: The types whose assignment casts differ from reading a value's text, with the cast that comes first.
 _ASSIGNMENT_CASTS = {
@@ -84,6 +83,8 @@ class _Rewriter:
         self._announcer = Announcer(source, () if options.is_read_only else self._tokens)
         #: The expressions that the current statement evaluates one after the other, each with a view of its own.
         self._expressions: list[Sequence[Token]] = []
+        #: The index of the current statement's first token.
+        self._statement_start = 0
         #: An earlier statement may have changed the schema, which the mirror that runs the code then lacks.
         self._may_be_stale = False
         #: An earlier statement has created a function or a type, so that any call or cast may need the session.
@@ -180,6 +181,14 @@ class _Rewriter:
         self._insert(expression[-1].end, ") ")
         self._announcer.forget(expression)
 
+    def _write_announced(self, expression: Sequence[Token], value: str) -> str:
+        """Return `value`, which is the new text of an expression, after the announcement of its calls."""
+        if self._uses_session(expression) or not is_plain_value(expression):
+            return value
+        condition = self._announcer.write(self._tokens[self._statement_start], expression, is_whole=True)
+        self._announcer.forget(expression)
+        return f"pg_catalog.mirror_after({condition}, {value})" if condition else value
+
     def _announce(self, offset: int, condition: str, position: int | None = None) -> None:
         """Insert an announcement, as the edit at `position` if it must precede others at the same offset."""
         if condition:
@@ -249,18 +258,22 @@ class _Rewriter:
 
     def _rewrite_execute(self, tokens: Sequence[Token], use: Use, names: Names) -> None:
         self._may_be_stale = True
-        if replaced := _REPLACED_FUNCTION.findall(self._get_text(tokens)):
+        if replaced := REPLACED_FUNCTION.findall(self._get_text(tokens)):
             self._session_names = {*self._session_names, *map(str.lower, replaced)}
         tokens, target = _remove_into(tokens)
         text, *using = split_tokens(tokens[1:], "USING")
         arguments = split_tokens(using[0], ",") if using else []
         values = [self._write_value(argument, names) for argument in arguments]
-        # These become the arguments of one call, which can't announce them one by one.
-        self._expressions += [() for one in (text, *arguments) if self._announcer.list_names(one)]
+        sql = self._write_text(text, names)
+        calls = [one for one in (text, *arguments) if self._announcer.list_names(one)]
+        self._expressions += [() for _ in calls]
+        if len(calls) > 1:  # They become the arguments of one call, but each has a view of its own.
+            sql = self._write_announced(text, sql)
+            values = list(map(self._write_announced, arguments, values))
         # The code evaluates the arguments a second time if it keeps its USING clause.
         may_stay = not (self._has_new_objects or any(token.text == "(" for one in arguments for token in one))
         options = self._options._replace(use="first" if target else use, is_dynamic=True, may_stay=may_stay)
-        request = write_request(options, f"({self._write_text(text, names)})::pg_catalog.text", values)
+        request = write_request(options, f"({sql})::pg_catalog.text", values)
         clause = f" USING {', '.join(values)}" if values and may_stay else ""
         last = max([tokens[-1], *target[-1:]], key=lambda token: token.start)
         self._replace([tokens[0], last], f"{self._write_source(request, use)} {self._get_text(target)}{clause} ")
@@ -363,7 +376,7 @@ class _Rewriter:
             self._expressions = []
             first = self._tokens[self._at]
             position, inner_names = len(self._edits), self._read_label(names)
-            start = self._at
+            start = self._statement_start = self._at
             self._read_statement(inner_names)
             self._read_until(";")
             last = self._take()

@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import NamedTuple
 
+from aurora_mysql.postgresql.code.announcements import write_sql_announcement
 from aurora_mysql.postgresql.code.clock_keywords import pin_clock
 from aurora_mysql.postgresql.code.embedded_sql import Names, mark_variables, needs_session, uses_session
 from aurora_mysql.postgresql.code.plpgsql import rewrite_block, write_setting_call
@@ -175,7 +176,9 @@ def reads_mirror_tables(definition: str) -> bool:
     return not has_string and read_routine(definition).body is None and uses_session(list(tokenize(definition)), ())
 
 
-def define_routine(definition: str, identity: str, session_names: Collection[str], *, is_own: bool) -> str:
+def define_routine(
+    definition: str, identity: str, session_names: Collection[str], builtin_names: Collection[str], *, is_own: bool
+) -> str:
     """Return the statement that creates a routine in the mirror of an account, which may be its definer."""
     routine = read_routine(definition)
     if routine.is_trigger or routine.language not in ("sql", "plpgsql"):
@@ -187,6 +190,8 @@ def define_routine(definition: str, identity: str, session_names: Collection[str
         body = _write_definer_call(routine, Options(definer_function=identity))
     else:
         body = _rewrite_body(routine, [one.name.name for one in routine.parameters if one.name], session_names)
+        if routine.language == "sql" and not routine.is_read_only:
+            body = _announce_queries(body, builtin_names)
     if body == routine.body:
         return header + definition[len(routine.header) :]
     # The function prosrc() of the template finds the original there.
@@ -220,6 +225,17 @@ def _rewrite_body(routine: Routine, variables: Sequence[str], session_names: Col
         routine, names._replace(variables=inputs), options._replace(conflict="use_column"), session_names
     )
     return "".join([*(f"SELECT {call};" for call in calls), pin_clock(body)])
+
+
+def _announce_queries(body: str, builtin_names: Collection[str]) -> str:
+    """Make each query that stays in the mirror hide the writes of its volatile functions from its STABLE ones."""
+    parts: list[str] = []
+    copied = added = 0
+    for number, tokens in enumerate(filter(None, split_tokens(list(tokenize(body)), ";")), 1):
+        if announcement := write_sql_announcement(tokens, number + added + 1, builtin_names):
+            parts += [body[copied : tokens[0].start], announcement]
+            copied, added = tokens[0].start, added + 1
+    return "".join([*parts, body[copied:]])
 
 
 def _replace_session_user(body: str) -> str:

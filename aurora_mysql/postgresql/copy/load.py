@@ -15,7 +15,7 @@ from aurora_mysql.postgresql import messages, types
 from aurora_mysql.postgresql.bind.value_types import ValueType, find_type, make_codec
 from aurora_mysql.postgresql.copy.formats import BinaryReader, LineReader, encode_response
 from aurora_mysql.postgresql.copy.syntax import Copy
-from aurora_mysql.postgresql.errors import PgError, protocol_violation
+from aurora_mysql.postgresql.errors import PgError, protocol_violation, unsupported
 from aurora_mysql.postgresql.mirror.builtins import Builtins
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.mirror.relative_words import TIME_TYPES, is_relative, read_times, replace_words
@@ -71,6 +71,9 @@ class LoadPlan:
             line += len(rows)
         await inserter.finish()
         if isinstance(reader, LineReader) and reader.may_have_skipped_value:
+            if session.database.version >= _NO_CSV_MARKER_VERSION:  # Only an older psql means the end of the data.
+                hint = "Put a value \\. in quotes, or use psql 18, which sends no such line to end the data."
+                raise unsupported("a last line \\. in CSV with one column from psql", hint)
             message = "the last line \\. has ended the data; put it in quotes if it is a value"
             session.client.send(
                 messages.encode_notice(b"N", {"S": "WARNING", "V": "WARNING", "C": "01000", "M": message})

@@ -56,11 +56,13 @@ def is_same_object(old: PostgresqlObject, new: PostgresqlObject) -> bool:
     return (old.id, old.statements, old.definer) == (new.id, new.statements, new.definer)
 
 
-def write_object(one: PostgresqlObject, account: tuple[str, str], session_names: Collection[str]) -> list[str]:
+def write_object(
+    one: PostgresqlObject, account: tuple[str, str], session_names: Collection[str], builtin_names: Collection[str]
+) -> list[str]:
     """Return the statements that create an object in the mirror of `account`."""
     first, *rest = one.statements
     if one.kind in ROUTINE_KINDS:
-        first = define_routine(first, one.identity, session_names, is_own=one.definer == account)
+        first = define_routine(first, one.identity, session_names, builtin_names, is_own=one.definer == account)
     elif one.kind == "VIEW":
         first = pin_clock(first)
     elif one.kind == "DOMAIN":  # the session evaluates the default, which comes before the checks

@@ -101,7 +101,9 @@ DECLARE
     counts jsonb := coalesce(nullif(current_setting('endpoint.replaced', true), ''), '{}');
     identity text;
     routine oid;
+    call_stack text;
 BEGIN
+    GET DIAGNOSTICS call_stack = PG_CONTEXT;
     FOR identity IN SELECT jsonb_array_elements_text(identities) LOOP
         BEGIN
             routine := identity::regprocedure;
@@ -109,7 +111,12 @@ BEGIN
             CONTINUE;  -- The running code can't call a routine that its mirror lacks.
         END;
         counts := jsonb_build_object(routine, coalesce(pg_stat_get_xact_function_calls(routine), 0)) || counts;
+        -- The planner may inline such a function, and then no call is counted.
+        PERFORM mirror_call('replaced', proname::text, current_query(), call_stack) FROM pg_proc
+        WHERE oid = routine AND prolang = 14 AND prokind = 'f' AND NOT prosecdef AND proconfig IS NULL
+            AND prosrc NOT LIKE '%pg_catalog.mirror_run(%';
     END LOOP;
+    DISCARD PLANS;  -- An expression that has already run would not count its calls.
     PERFORM mirror_set_config('track_functions', 'all', true), mirror_set_config('endpoint.replaced', counts::text, true);
 END $$;
 

@@ -105,7 +105,7 @@ class MirrorDatabase:
         #: The major version of the mirror.
         self.version = process.version
         self.is_private, self._is_complete = is_private, is_complete
-        self._contents = Contents((ctx.user.user, ctx.user.host), template.session_names)
+        self._contents = Contents((ctx.user.user, ctx.user.host), template.session_names, template.builtin_names)
         #: The definitions, with the privileges and schemas for which they are valid.
         self._relations: tuple[object, Relations] | None = None
         self.session_names = template.session_names

@@ -31,7 +31,8 @@ SELECT (SELECT json_object_agg(oid, name) FROM mirror_refused) AS refused, max(o
         OR name ~ '^(pg_is_in_recovery|pg_sequences|pg_sequence_last_value|pg_get_sequence_data)$') AS measuring,
     array_agg(oid::bigint) FILTER (WHERE name ~ '^(mirror_)?set_config$') AS setting,
     array_agg(name) FILTER (WHERE name ~ '^(to_reg|pg_get_|has_.*_privilege$)|_description$|^format_type$'
-        OR name ~ '^pg_.*(relation|table|database)_size$|^pg_is_in_recovery$') AS describing
+        OR name ~ '^pg_.*(relation|table|database)_size$|^pg_is_in_recovery$') AS describing,
+    ARRAY(SELECT proname::text FROM pg_proc UNION SELECT word FROM pg_get_keywords() WHERE catcode <> 'U') AS builtin
 FROM objects"""
 
 
@@ -50,12 +51,14 @@ class Template:
         setting: the functions that change a setting.
         session_names: the functions and types that code leaves to its session, which refuses them or, after a schema
             change, has a newer catalog.
+        builtin_names: the built-in functions, and the keywords that look like calls.
     """
 
     refused: Mapping[int, str]
     measuring: frozenset[int]
     setting: frozenset[int]
     session_names: frozenset[str]
+    builtin_names: frozenset[str]
     last_oid: int
 
     def check_references(self, tree: Node) -> set[int]:
@@ -74,5 +77,5 @@ async def prepare_template(process: MirrorProcess) -> Template:
     refused = {int(oid): name for oid, name in summary["refused"].items()}
     names = {name.removesuffix("()") for name in refused.values() if name.endswith("()")}
     session_names = frozenset((*names, *summary["describing"], *OBJECT_TYPES))
-    measuring = frozenset(summary["measuring"])
-    return Template(refused, measuring, frozenset(summary["setting"]), session_names, summary["last_oid"])
+    measuring, setting, builtin_names = (frozenset(summary[key]) for key in ("measuring", "setting", "builtin"))
+    return Template(refused, measuring, setting, session_names, builtin_names, summary["last_oid"])

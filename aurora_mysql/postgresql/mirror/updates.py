@@ -74,9 +74,11 @@ class _Changes:
 class Contents:
     """The relations and objects that one mirror database has. After a failed update, the next one repeats the work."""
 
-    def __init__(self, account: tuple[str, str], session_names: Collection[str]) -> None:
+    def __init__(self, account: tuple[str, str], session_names: Collection[str], builtin_names: frozenset[str]) -> None:
         self._account = account
-        self._session_names = session_names
+        self._session_names, self._builtin_names = session_names, builtin_names
+        #: The built-in names that no routine of a user shares.
+        self._unshared_names = builtin_names
         self.descriptions = Descriptions()
         self._definitions: Mapping[str, Definition] = {}
         self._objects: Mapping[_Key, PostgresqlObject] = {}
@@ -115,6 +117,7 @@ class Contents:
     ) -> bool:
         """Return True if an object may have been created, which then has the default privileges."""
         may_have_created = False
+        self._unshared_names = self._builtin_names - {one.name for one in objects.values() if one.kind == "FUNCTION"}
         while touched := (changes := self._compare(wanted, objects)).list_touched():
             if changes.obsolete:
                 await self._add_dependents(connections.superuser, changes, wanted, objects)
@@ -268,7 +271,7 @@ class Contents:
 
     def _add_object(self, script: _Script, one: PostgresqlObject, changes: _Changes) -> None:
         key = one.kind, one.identity
-        first, *rest = write_object(one, self._account, self._session_names)
+        first, *rest = write_object(one, self._account, self._session_names, self._unshared_names)
         if key in changes.replaced:
             first += f"; COMMENT ON {one.kind} {one.identity} IS NULL"
         oid = _FIRST_TYPE_OID + 2 * one.id if one.kind in ("TYPE", "DOMAIN") else 0

@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator
 
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.demand import Demand
+from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.rows.results import read_all
 from aurora_mysql.postgresql.statement import Outcome, RowBatch, Session
 from aurora_mysql.postgresql.tree import Node
@@ -29,6 +30,13 @@ async def deliver(session: Session, demand: Demand, batches: AsyncIterator[RowBa
             yield batch
 
     return Outcome("SELECT", ClosingStream(resume(), lambda: close(batches)))
+
+
+def refuse_pause(demand: Demand, batch: RowBatch) -> None:
+    """Fail if a cursor stops within a batch, because the functions of its later rows have already had effects."""
+    if 0 < demand.next_rows <= batch.row_count:
+        feature = "fetching only some rows of a cursor whose subquery or WITH query calls a function with effects"
+        raise unsupported(feature, "Fetch all rows at once, or call the function in the outermost select list.")
 
 
 def replace_limit(query: Node, count: int | None) -> Node:

@@ -18,11 +18,11 @@ from aurora_mysql.postgresql.query.evaluator import Evaluator
 from aurora_mysql.postgresql.query.late_calls import LateCalls, calls_volatile_code
 from aurora_mysql.postgresql.query.privileges import check_privileges, collect_privileges
 from aurora_mysql.postgresql.query.runner import Query
-from aurora_mysql.postgresql.rows.deferred import MAX_COUNT, deliver, replace_limit
+from aurora_mysql.postgresql.rows.deferred import MAX_COUNT, deliver, refuse_pause, replace_limit
 from aurora_mysql.postgresql.rows.results import open_batches, read_all
 from aurora_mysql.postgresql.rows.row_query import MAX_BOUND_CHARS, RowQuery
 from aurora_mysql.postgresql.statement import Outcome, RowBatch, Session, Statement, get_demand
-from aurora_mysql.postgresql.translate.call_counts import find_only_source
+from aurora_mysql.postgresql.translate.call_counts import find_only_source, reads_all_input
 
 
 class _LateQuery:
@@ -103,15 +103,20 @@ class QueryPlan:
         if self._calls_code and not (self._late and self._late.is_counted):
             demand = get_demand(session, self._statement)
             if demand.is_stepwise:
-                return await deliver(session, demand, self._run_at_first_fetch(session, params, formats))
+                return await deliver(session, demand, self._run_at_first_fetch(session, params, formats, demand))
         return await self._run(session, params, formats)
 
     async def _run_at_first_fetch(
-        self, session: Session, params: Parameters, formats: Sequence[int]
+        self, session: Session, params: Parameters, formats: Sequence[int], demand: Demand
     ) -> AsyncIterator[RowBatch]:
+        tree, effect_count = self._statement.tree, session.effect_count
+        assert tree is not None
         rows = await read_all(session, await self._run(session, params, formats))
+        is_ahead = session.effect_count > effect_count + 1 and not reads_all_input(tree)
         async with open_batches(Outcome("", rows)) as batches:
             async for batch in batches:
+                if is_ahead:
+                    refuse_pause(demand, batch)
                 yield batch
 
     async def _run(self, session: Session, params: Parameters, formats: Sequence[int]) -> Outcome:

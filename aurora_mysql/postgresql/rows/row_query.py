@@ -20,6 +20,7 @@ from aurora_mysql.postgresql.messages import BINARY
 from aurora_mysql.postgresql.mirror.builtins import Builtins
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.runner import MAX_MIRROR_COLUMNS, use_mirror
+from aurora_mysql.postgresql.rows.further_calls import refuse_further_calls
 from aurora_mysql.postgresql.rows.results import encode_texts
 from aurora_mysql.postgresql.statement import RowBatch, Session, Statement, get_demand
 from aurora_mysql.postgresql.tree import Node
@@ -92,7 +93,7 @@ class RowQuery:
         except NeedsDuckDB:
             self._in_mirror, self._columns = MirrorValues(scope, targets), []
             items = self._in_mirror.inputs
-        self._width, self._takes_limit = len(items), takes_limit
+        self._width, self._takes_limit, self._node = len(items), takes_limit, node
         rows = [column for index in stored for column in list_stored(scope.tables[index])]
         select = finish_query(scope, select, [*(item.expr for item in items), *rows])
         if takes_limit:
@@ -173,6 +174,8 @@ class RowQuery:
             if error.errno != ER.SUBQUERY_NO_1_ROW:
                 raise
             return None  # DuckDB reports it in PostgreSQL's words
+        if found is not None and inputs.last_effect_call > 1:
+            await refuse_further_calls(self._statement, self._binding.builtins, self._node, inputs, len(found.rows))
         return None if found is None else found.rows
 
     def _compile(self, select: Select) -> RowProgram:

@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.postgresql import types
+from aurora_mysql.postgresql.code.announcements import list_calls
 from aurora_mysql.postgresql.code.clock_keywords import pin_clock
 from aurora_mysql.postgresql.code.embedded_sql import QUERY_KEYWORDS, WRITE_KEYWORDS, Names, needs_session
 from aurora_mysql.postgresql.code.plpgsql import rewrite_block
@@ -119,9 +120,7 @@ async def run_for_code(
     if options.use in ("loop", "cursor") and variables:
         await session.portals.close_code_cursors(owner, (variables.pop().text or "").split())
     statements = [text for _, text in split_statements(sql)] if options.is_dynamic else [sql]
-    if options.may_stay and not any(
-        needs_session(list(tokenize(one)), session.database.session_names) for one in statements
-    ):
+    if options.may_stay and await _can_stay(session, statements):
         return json.dumps([pin_clock(sql), _register_settings(statements, inherited)])
     if any(position):
         await session.transaction.enter_engine()
@@ -138,6 +137,19 @@ async def run_for_code(
         reply = "SELECT WHERE false" if result is None else await _write_reply(session, options, result)
         replaced = [] if session.ctx.draft is None else _list_replaced(before, session.catalog, session.ctx.database)
         return json.dumps([reply, session.mirrors.take_changed_settings(), replaced], ensure_ascii=False)
+
+
+async def _can_stay(session: CommandSession, statements: Sequence[str]) -> bool:
+    """Return True if the code can run the texts of EXECUTE by itself. Only the session gives a text one read view."""
+    for tokens in (list(tokenize(sql)) for sql in statements):
+        if needs_session(tokens, session.database.session_names):
+            return False
+        if len(names := {one.name for one in list_calls(tokens)}) > 1:
+            functions = (await session.database.refresh(session.ctx)).added.functions.values()
+            called = [one for one in functions if one.may_use_tables and one.name.partition(".")[2] in names]
+            if len({one.is_volatile for one in called}) > 1:
+                return False
+    return True
 
 
 def _list_replaced(before: Catalog, after: Catalog, database: str | None) -> list[str]:

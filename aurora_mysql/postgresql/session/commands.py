@@ -125,6 +125,8 @@ async def _set(command: _Command) -> Outcome:
     sql = rename_idle_timeouts(command.statement.sql)
     declaration = command.session.settings.write_declaration(name)
     await transaction.change_settings(f"{sql}\n;{declaration}")
+    if words[0] == "SEED" and command.words[0] == "SET":
+        command.session.mirrors.set_seed(command.tokens[-1].text)
     return Outcome(command.words[0])
 
 

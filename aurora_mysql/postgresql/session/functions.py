@@ -7,9 +7,11 @@ from collections.abc import Mapping, Sequence
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.errors import MySQLError
+from aurora_mysql.postgresql.code.replaced_calls import may_call_again
+from aurora_mysql.postgresql.code.routines import read_routine
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.messages import encode_notice
-from aurora_mysql.postgresql.mirror.callbacks import Undo
+from aurora_mysql.postgresql.mirror.callbacks import Undo, list_frames
 from aurora_mysql.postgresql.sequences import AnySequence, get_counters, get_name
 from aurora_mysql.postgresql.session.code_statements import run_for_code
 from aurora_mysql.postgresql.session.recording import convert_exception
@@ -54,6 +56,7 @@ class SessionCaller:
 async def _answer_call(session: CommandSession, name: str, arguments: Sequence[str | None]) -> str:
     """Return the text of a function's result. A user's function can make up a call, so nothing is taken for granted."""
     transaction = session.transaction
+    session.effect_count += name in ("pg_notify", "setval") or "advisory" in name
     match name, *arguments:
         case "pg_notify", channel, payload:
             transaction.require_writer("NOTIFY")
@@ -63,6 +66,11 @@ async def _answer_call(session: CommandSession, name: str, arguments: Sequence[s
             return await run_for_code(
                 session, options, sql, settings, CodePosition(call_stack, held_views or ""), values
             )
+        case "replaced", str(function), str(sql), str(call_stack):
+            if may_call_again(function, sql, list_frames(call_stack), _list_bodies(session)):
+                feature = "replacing a function in SQL that the running statement may call afterwards"
+                raise unsupported(feature, "Call it in a later statement.")
+            return ""
         case "refuse", str(feature):
             raise unsupported(feature)
         case ("pg_advisory_unlock_all",):
@@ -80,6 +88,13 @@ async def _answer_call(session: CommandSession, name: str, arguments: Sequence[s
     if (parts := _ADVISORY.fullmatch(name)) and 0 < len(arguments) <= 2 and all(map(_is_integer, arguments)):
         return await _call_on_lock(session, parts, arguments)
     raise PgError("42883", f"function {name} does not exist")
+
+
+def _list_bodies(session: CommandSession) -> list[tuple[str, str]]:
+    """Return the name and the body of each routine in the session's database."""
+    kinds = (session.ctx.database, "FUNCTION"), (session.ctx.database, "PROCEDURE")
+    routines = (read_routine(one.statements[0]) for key, one in session.catalog.objects.items() if key[:2] in kinds)
+    return [(one.name, one.body or one.header) for one in routines]
 
 
 def _is_integer(text: str | None) -> bool:

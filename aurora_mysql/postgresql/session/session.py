@@ -104,6 +104,7 @@ class ClientSession:
         self.is_in_batch = False
         self.sequences = SessionSequences(executor.engine, ctx)
         self.write_context, self.code_views = WriteContext(), CodeViews()
+        self.effect_count = 0
         mirror.is_guarded = True
         self.settings, self.portals = Settings(ctx, mirror), Portals()
         self.transaction = SessionTransaction(
@@ -239,6 +240,7 @@ class ClientSession:
         if self.write_context.is_in_query and not entry.only_reads:
             feature = "a function that writes in this part of a query"
             raise unsupported(feature, "Call it in the outermost select list, or in FROM with constant arguments.")
+        self.effect_count += not entry.only_reads
         batch, tree = self.write_context.batch, entry.statement.tree
         if batch is not None and entry.reads_tables and tree and self.write_context.view is not batch.view:
             is_plain_insert = tree["commandType"] == INSERT and not tree["onConflict"]

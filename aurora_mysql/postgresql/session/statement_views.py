@@ -169,13 +169,14 @@ class CodeViews:
 
 def _find_holder(holders: Sequence[str], frames: Sequence[str]) -> str | None:
     """Return the line of endpoint.views that describes the statement in the first of `frames`, if there is one."""
-    function, _, place = frames[0].rpartition(" line ")
+    separator = " statement " if frames[0].startswith("SQL ") else " line "
+    function, _, place = frames[0].rpartition(separator)
     index = 2 * len(frames) - 1 - place.endswith(" at FOR over SELECT rows")
     if index >= len(holders):
         return None
     line, _, announced = holders[index].partition(" ")[2].partition(" ")
-    is_same_line = place.endswith("variable initialization") if line == "0" else place.startswith(f"{line} at ")
-    functions = [frame.rpartition(" line ")[0] for _, frame in list_frames(announced)]
+    is_same_line = place.endswith("variable initialization") if line == "0" else place.partition(" ")[0] == line
+    functions = [frame.rpartition(separator)[0] for _, frame in list_frames(announced)]
     return holders[index] if is_same_line and functions == [function] else None
 
 

@@ -57,7 +57,7 @@ class InsertSource:
         self.calls = find_calls(scope, query)
         clauses = [[one["targetList"], one["jointree"]] for one in walk(query) if one["node"] == "QUERY"]
         self._calls_code = calls_volatile_code(clauses, scope.builtins)
-        self._streams_code = calls_volatile_code(_list_streamed(query), scope.builtins)
+        self._streams_code = streams_volatile_code(query, scope.builtins)
         self._splits: tuple[Statement, list[_SplitQuery]] | None = None
 
     async def read(self, execution: Execution, *, is_row_wise: bool) -> AsyncGenerator[list[Row], None]:
@@ -108,6 +108,11 @@ class InsertSource:
             async for spooled in read_batches(spool):
                 for messages in (part for (data,) in spooled for part in split_rows(data)):
                     yield await map_rows(session, _decode_row, messages)
+
+
+def streams_volatile_code(query: Node, builtins: Builtins) -> bool:
+    """Return True if PostgreSQL may call a function that uses tables after a query has returned its first row."""
+    return calls_volatile_code(_list_streamed(query), builtins)
 
 
 def _list_streamed(query: Node) -> list[Node]:

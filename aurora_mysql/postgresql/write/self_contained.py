@@ -42,7 +42,7 @@ class _Functions:
         if routine.is_trigger:
             rewritten = define_trigger_function(definition, routine.qualified_name, ())
         else:
-            rewritten = define_routine(definition, identity, (), is_own=False)
+            rewritten = define_routine(definition, identity, (), (), is_own=False)
         if _REQUEST.search(rewritten):
             return False
         words = {token.name for token in tokenize(routine.body)}

@@ -7,8 +7,8 @@ parts. As in PostgreSQL, the other writes follow the main statement, the last on
 from __future__ import annotations
 
 import json
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import aclosing
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Collection, Sequence
+from contextlib import aclosing, nullcontext
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import accumulate
@@ -24,13 +24,22 @@ from aurora_mysql.postgresql.messages import TEXT
 from aurora_mysql.postgresql.mirror.builtins import Builtins, load_builtins
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.privileges import collect_privileges
-from aurora_mysql.postgresql.rows.deferred import deliver
+from aurora_mysql.postgresql.rows.deferred import deliver, refuse_pause
 from aurora_mysql.postgresql.rows.results import decode_texts, open_batches, read_all
-from aurora_mysql.postgresql.statement import Outcome, RowBatch, Session, Statement, change_write_context, get_demand
-from aurora_mysql.postgresql.translate.call_counts import has_counted_calls, has_effects
+from aurora_mysql.postgresql.statement import (
+    Batch,
+    Outcome,
+    RowBatch,
+    Session,
+    Statement,
+    change_write_context,
+    get_demand,
+)
+from aurora_mysql.postgresql.translate.call_counts import has_counted_calls, has_effects, reads_all_input
 from aurora_mysql.postgresql.tree import DELETE, INSERT, MERGE, SELECT, UPDATE, Node, walk
 from aurora_mysql.postgresql.write.events import Event, EventRun, postpone_triggers, use_table
 from aurora_mysql.postgresql.write.execution import check_write, run_write
+from aurora_mysql.postgresql.write.insert_source import streams_volatile_code
 from aurora_mysql.postgresql.write.lazy_queries import QueryUse
 from aurora_mysql.postgresql.write.locking_subquery import LockingSubquery
 from aurora_mysql.postgresql.write.size_limit import SizeLimit
@@ -50,6 +59,7 @@ class SubstatementPlan:
         pending: the names of the other WITH queries that are parts.
         outer_writes: the writes that read the part, the outermost first.
         locking: set if the part is the statement's only locking subquery.
+        streamed_into: the table of an INSERT whose rows PostgreSQL stores between the calls of the part's functions.
     """
 
     statement: Statement
@@ -60,6 +70,7 @@ class SubstatementPlan:
     pending: frozenset[str] = frozenset()
     outer_writes: Sequence[Node] = ()
     locking: LockingSubquery | None = None
+    streamed_into: Table | None = None
 
     async def analyse(self, session: Session) -> tuple[Statement, Statement]:
         """Return the part, and the rest, which takes the part's rows as a further parameter."""
@@ -87,13 +98,23 @@ class SubstatementPlan:
         async with postpone_triggers(session) as postponed:
             for write in self.outer_writes:
                 await self._begin_write(session, write)
+            watched = None if self.streamed_into is None else Batch(self.streamed_into, session.write_context.view)
+
+            max_rows = demand.max_rows
 
             async def compute() -> str:
-                return json.dumps(await self._run_part(session, part, rest, params, demand.max_rows))
+                with change_write_context(session, batch=watched) if watched else nullcontext():
+                    rows = await self._run_part(session, part, rest, params, max_rows)
+                if watched:
+                    watched.check(len(rows))
+                    watched.is_computed = len(rows) > 1
+                return json.dumps(rows)
 
             late = LateParameter(self.readers, compute) if await self._waits_for_conflict(session, rest) else None
             value = "[]" if late else await compute()
-            with change_write_context(session, demand=Demand(rest.sql, demand.max_rows, late_parameter=late)):
+            batch = watched if watched and watched.is_computed else session.write_context.batch
+            demand = Demand(rest.sql, demand.max_rows, late_parameter=late)
+            with change_write_context(session, demand=demand, batch=batch):
                 outcome = await session.execute(rest, [*params, value], formats)
             if postponed.work and not isinstance(outcome.rows, RowBatch | None):
                 outcome.rows = await read_all(session, outcome)
@@ -127,21 +148,29 @@ class SubstatementPlan:
         demand: Demand,
     ) -> AsyncIterator[RowBatch]:
         async with aclosing(self._list_inputs(session, part, rest, params, demand)) as inputs:
-            async for rows in inputs:
+            async for rows, is_ahead in inputs:
                 run = partial(session.execute, rest, [*params, json.dumps(rows)], formats)
                 async with aclosing(read_stepwise(session, rest.sql, run, lambda: demand.next_rows)) as batches:
                     async for batch in batches:
+                        if is_ahead:
+                            refuse_pause(demand, batch)
                         if batch.row_count:
                             yield batch
 
     async def _list_inputs(
         self, session: Session, part: Statement, rest: Statement, params: Parameters, demand: Demand
-    ) -> AsyncGenerator[list[list[str | None]], None]:
-        """Yield the part's rows for a cursor: those of each fetch if the rest can take them so, and otherwise all."""
+    ) -> AsyncGenerator[tuple[list[list[str | None]], bool], None]:
+        """Yield the part's rows for a cursor: those of each fetch if the rest can take them so, and otherwise all.
+
+        With them comes whether their functions have had effects that PostgreSQL may leave to a later fetch.
+        """
         assert self.statement.tree is not None
         builtins = await load_builtins(session.mirror, rest.schema.added)
         if self.pending or not maps_rows(self.statement.tree, builtins, self.readers, self.locking):
-            yield await self._run_part(session, part, rest, params, 0)
+            effect_count = session.effect_count
+            rows = await self._run_part(session, part, rest, params, 0)
+            is_ahead = session.effect_count > effect_count and len(rows) > 1
+            yield rows, is_ahead and not reads_all_input(self.statement.tree)
             return
         use = QueryUse(rest, builtins, self.readers, self.pending)
         if self.readers and not await use.is_evaluated(session, [*params, "[]"]):
@@ -151,9 +180,9 @@ class SubstatementPlan:
         sql, run = self._prepare_part(session, part, params)
         async with aclosing(
             read_stepwise(session, sql, run, lambda: 1 if is_alternating else demand.next_rows)
-        ) as rows:
-            async for batch in rows:
-                yield decode_texts(batch)
+        ) as batches:
+            async for batch in batches:
+                yield decode_texts(batch), False
 
     def _prepare_part(
         self, session: Session, part: Statement, params: Parameters
@@ -292,11 +321,30 @@ def _plan_query(statement: Statement, clause: WithClause, query: WithQuery, buil
     readers = [one for one in clause.queries if one is query or query in clause.list_read(one.node["ctequery"], 0)]
     outer = [one.node["ctequery"] for one in _list_readers(clause, query) if one is not query]
     plan = replace(plan, outer_writes=_list_writes([clause.main_tree, *outer]))
+    if not query.is_write and streams_volatile_code(query.node["ctequery"], builtins):
+        plan = replace(plan, streamed_into=_find_inserted_table(statement, plan.outer_writes, readers))
     if any(one.is_write for one in readers):
         return plan
     others = (one for one in clause.queries if one is not query)
     pending = frozenset(one.name for one in others if one.is_write or _has_effects(one.node["ctequery"], builtins))
     return replace(plan, readers=frozenset(one.name for one in readers), pending=pending)
+
+
+def _find_inserted_table(statement: Statement, writes: Sequence[Node], readers: Sequence[WithQuery]) -> Table | None:
+    """Return the table of the innermost of `writes`, if it is an INSERT that stores the rows of `readers` at once."""
+    if not writes or (write := writes[-1])["commandType"] != INSERT:
+        return None
+    if not _streams_from(write, {one.name for one in readers}):
+        return None
+    source = statement.schema.relations[write["rtable"][write["resultRelation"] - 1]["relid"]].source
+    return source if isinstance(source, Table) else None
+
+
+def _streams_from(query: Node, names: Collection[str]) -> bool:
+    return not reads_all_input(query) and any(
+        one.get("ctename") in names or (one.get("subquery") and _streams_from(one["subquery"], names))
+        for one in query["rtable"] or ()
+    )
 
 
 def _list_readers(clause: WithClause, query: WithQuery) -> list[WithQuery]:

@@ -139,3 +139,27 @@ BEGIN
     INSERT INTO log VALUES (n);
 END $$;
 SELECT * FROM log;
+--- the arguments of EXECUTE and the queries of functions in SQL have views too
+CREATE TABLE log (n int);
+CREATE FUNCTION seen() RETURNS int STABLE LANGUAGE sql AS 'SELECT count(*)::int FROM log';
+CREATE FUNCTION put() RETURNS int LANGUAGE sql AS 'INSERT INTO log VALUES (0) RETURNING n';
+CREATE FUNCTION log(text) RETURNS int LANGUAGE sql AS 'SELECT put()';
+CREATE FUNCTION once() RETURNS int LANGUAGE sql AS $$ SELECT log(''::text) + seen() $$;
+CREATE FUNCTION twice() RETURNS int[] LANGUAGE sql AS $$
+    SELECT put() + seen(); INSERT INTO log VALUES (1); SELECT ARRAY[seen(), put(), seen()] $$;
+CREATE FUNCTION dynamic() RETURNS int[] LANGUAGE plpgsql AS $$
+DECLARE a int; b int; c int; r int[];
+BEGIN
+    EXECUTE 'SELECT $1' INTO a USING put() + seen(); r := r || a;
+    EXECUTE 'SELECT put() + seen()' INTO a; r := r || a;
+    EXECUTE format('SELECT $1, $2, %s', put() + seen())
+        INTO a, b, c USING put() + seen(), seen();
+    r := r || a || b || c;
+    FOR a, b IN EXECUTE 'SELECT $1, $2' USING seen() + put(), put() + seen() LOOP r := r || a || b || seen(); END LOOP;
+    RETURN r || once() || twice();
+END $$;
+SELECT once();
+SELECT once();
+SELECT twice() FROM generate_series(1, 2);
+SELECT dynamic();
+SELECT dynamic();

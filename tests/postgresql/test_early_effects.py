@@ -1,0 +1,87 @@
+"""A statement is refused if its functions have had effects earlier than in PostgreSQL, and only then."""
+
+from tests.support.postgresql_scripts import run_statement
+
+SCHEMA = """CREATE TABLE job (id int PRIMARY KEY); INSERT INTO job SELECT generate_series(1, 4);
+    CREATE TABLE log (n int); CREATE TABLE done (n int);
+    CREATE FUNCTION note(int) RETURNS int LANGUAGE sql AS 'INSERT INTO log VALUES ($1) RETURNING n';
+    CREATE FUNCTION count_done() RETURNS int LANGUAGE sql AS 'SELECT count(*)::int FROM done'"""
+
+
+def test_function_that_reads_tables_takes_no_lock_for_an_unread_row(pg):
+    pg.execute(SCHEMA)
+    pg.execute("""CREATE FUNCTION claim(int) RETURNS bool LANGUAGE sql
+        AS 'SELECT pg_try_advisory_xact_lock(id) FROM job WHERE id = $1'""")
+    for query in (
+        "SELECT claim(id) FROM job UNION ALL SELECT claim(-id) FROM job",
+        "SELECT * FROM (SELECT claim(id) AS is_mine FROM job) q WHERE is_mine",
+    ):
+        assert run_statement(pg, f"{query} LIMIT 2") == "0A000"
+        assert len(pg.execute(f"{query} LIMIT 4").fetchall()) == 4
+
+
+def test_cursor_does_not_pause_after_the_effects_of_later_rows(pg):
+    pg.execute(SCHEMA)
+    for function, rest, count, is_refused in (
+        ("note(id)", "LIMIT 3", "2", True),
+        ("note(id)", "JOIN job ON id = n", "2", True),
+        ("note(id)", "JOIN job ON id = n", "ALL", False),
+        ("note(id)", "JOIN job ON id = n", "5", False),
+        ("note(id)", "ORDER BY n", "2", False),
+        ("count_done() + id", "JOIN job ON id = n", "2", False),
+    ):
+        pg.execute(f"BEGIN; DECLARE c CURSOR FOR WITH w AS (SELECT {function} n FROM job) SELECT n FROM w {rest}")
+        result = run_statement(pg, f"FETCH {count} c")
+        assert result == "0A000" if is_refused else not isinstance(result, str), (function, rest, count)
+        pg.execute("ROLLBACK")
+
+
+def test_with_query_shares_no_table_with_the_rows_of_insert(pg):
+    pg.execute(SCHEMA)
+    insert = "WITH w AS (SELECT {} n FROM job) INSERT INTO done SELECT n FROM w {}".format
+    assert run_statement(pg, insert("count_done()", "")) == "0A000"
+    assert pg.execute(insert("count_done()", "ORDER BY n RETURNING n")).fetchall() == [(0,)] * 4
+    assert pg.execute(insert("note(id)", "")).rowcount == 4
+    pg.execute("""CREATE FUNCTION fill() RETURNS trigger LANGUAGE plpgsql
+        AS 'BEGIN NEW.n := (SELECT count(*) FROM log); RETURN NEW; END';
+        CREATE TRIGGER fill AFTER INSERT ON done FOR EACH ROW EXECUTE FUNCTION fill()""")
+    assert pg.execute(insert("note(id)", "")).rowcount == 4
+    pg.execute("CREATE TRIGGER early BEFORE INSERT ON done FOR EACH ROW EXECUTE FUNCTION fill()")
+    assert run_statement(pg, insert("note(id)", "")) == "0A000"
+
+
+def test_code_does_not_return_the_result_of_an_old_body(pg):
+    pg.execute("""CREATE TABLE log (n int);
+        CREATE FUNCTION inlined() RETURNS int LANGUAGE sql AS 'SELECT 1';
+        CREATE FUNCTION called() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN 1; END';
+        CREATE FUNCTION upgrade(name text) RETURNS void LANGUAGE plpgsql
+            AS $$ BEGIN EXECUTE replace(pg_get_functiondef(name::regproc), ' 1', ' 2'); END $$""")
+    for name in ("inlined", "called"):
+        loop = f"FOR i IN 1..2 LOOP n := {name}(); PERFORM upgrade('{name}'); END LOOP"
+        assert run_statement(pg, f"DO $$ DECLARE n int; BEGIN {loop}; END $$") == "0A000"
+        pg.execute(f"DO $$ DECLARE n int; BEGIN n := {name}();\nPERFORM upgrade('{name}'); END $$")
+        assert pg.execute(f"SELECT {name}()").fetchall() == [(2,)]
+
+
+def test_set_seed_makes_the_statements_of_functions_repeatable(pg):
+    pg.execute(SCHEMA)
+    pg.execute(
+        "CREATE FUNCTION draw() RETURNS int LANGUAGE sql AS 'INSERT INTO log VALUES (random() * 1e9) RETURNING n'"
+    )
+
+    def draw():
+        pg.execute("SET seed = 0.5")
+        return pg.execute("SELECT draw()").fetchall()
+
+    assert draw() == draw()
+
+
+def test_later_statement_calls_the_body_that_another_session_has_stored(endpoint, pg):
+    replace = "CREATE OR REPLACE FUNCTION inner_value() RETURNS int LANGUAGE sql AS 'SELECT {}'".format
+    pg.execute(replace(1))
+    pg.execute("CREATE FUNCTION outer_value() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN inner_value(); END'")
+    with endpoint.connect(pg.info.dbname) as other:
+        for value in (2, 3):
+            assert pg.execute("SELECT outer_value()", prepare=True).fetchall() == [(value - 1,)]
+            other.execute(replace(value))
+        assert pg.execute("SELECT outer_value()", prepare=True).fetchall() == [(3,)]
