@@ -1,10 +1,13 @@
 """Compare foreign keys beside other transactions with PostgreSQL. `scripts/key_actions.sql` has their order."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 import psycopg
 import pytest
 
+from tests.support.cluster import wait_for
 from tests.support.postgresql import WARM_EXECUTIONS
-from tests.support.postgresql_scenarios import parametrize_scenarios, run_scenario
+from tests.support.postgresql_scenarios import count_lock_waits, parametrize_scenarios, run_scenario
 from tests.support.postgresql_scripts import run_statement
 
 SETUP = """
@@ -92,6 +95,43 @@ SCENARIOS = {
         B COMMIT
         A""",
     ),
+    "a child doesn't wait for an uncommitted parent": (
+        f"{SETUP}; ALTER TABLE p ADD u int UNIQUE; ALTER TABLE kept ADD u int REFERENCES p (u)",
+        """
+        A BEGIN; INSERT INTO p VALUES (7, 0, 7); UPDATE p SET id = 8, u = 8 WHERE id = 1; DELETE FROM p WHERE id = 2
+        B SET lock_timeout = '5s'
+        B INSERT INTO k VALUES (7, 7)
+        B INSERT INTO kept VALUES (7, NULL, 7)
+        B UPDATE k SET p = 8 WHERE id = 3
+        B INSERT INTO kept VALUES (8, NULL, 8)
+        B BEGIN ISOLATION LEVEL REPEATABLE READ; INSERT INTO k VALUES (7, 7)
+        B ROLLBACK
+        C INSERT INTO k VALUES (2, 2) ...
+        A COMMIT
+        C
+        B INSERT INTO kept VALUES (7, 8, 7)""",
+    ),
+    "a deferred key looks for a new parent only at the end": (
+        f"{SETUP}; CREATE TABLE late (p int REFERENCES p DEFERRABLE INITIALLY DEFERRED)",
+        """
+        A SET lock_timeout = '5s'
+        B SET lock_timeout = '5s'
+        A BEGIN; INSERT INTO p VALUES (7)
+        B INSERT INTO late VALUES (7)
+        B BEGIN; INSERT INTO late VALUES (7), (8)
+        A INSERT INTO p VALUES (8); COMMIT
+        B SET CONSTRAINTS ALL IMMEDIATE
+        C DELETE FROM p WHERE id = 8 ...
+        B COMMIT
+        C
+        B BEGIN; INSERT INTO late VALUES (9)
+        A INSERT INTO p VALUES (9)
+        A BEGIN; DELETE FROM p WHERE id = 9
+        B COMMIT ...
+        A COMMIT
+        B
+        B SELECT * FROM late ORDER BY p""",
+    ),
 }
 
 
@@ -170,3 +210,13 @@ def test_a_mysql_trigger_cascades_to_a_child_that_the_snapshot_lacks(endpoint, p
         cursor.execute("INSERT INTO child VALUES (1, 1)")
     pg.execute("INSERT INTO request VALUES (1); COMMIT")
     assert pg.execute("SELECT id FROM parent UNION ALL SELECT id FROM child").fetchall() == []
+
+
+def test_a_mysql_child_waits_for_an_uncommitted_parent(endpoint, pg):
+    pg.execute(SETUP)
+    with endpoint.connect_mysql(pg.info.dbname) as mysql, mysql.cursor() as cursor, ThreadPoolExecutor() as pool:
+        with pg.transaction():
+            pg.execute("INSERT INTO p VALUES (7); INSERT INTO kept VALUES (1, 7)")
+            insert = pool.submit(cursor.execute, "INSERT INTO kept VALUES (2, 7)")
+            wait_for(lambda: count_lock_waits(endpoint, pg.info.dbname), 20, "the child's wait")
+        assert insert.result(20) == 1

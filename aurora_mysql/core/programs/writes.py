@@ -135,6 +135,7 @@ class ForeignKey(TypedDict):
     on_update: ReferentialAction
     has_other_types: bool
     is_postgresql: bool
+    skips_uncommitted: bool
     postpones: tuple[bool, bool]
 
 

@@ -105,13 +105,18 @@ class TableDescription:
         return _native.TableDescription(*self._arguments)
 
 
+def _identify_rules(ctx: SessionContext) -> tuple[SessionSettings, bool, bool]:
+    """Return all that a description takes from a session."""
+    return ctx.settings, ctx.postponed_keys is None, ctx.private_catalog is None
+
+
 def _find_layout(writer: TableWriter, ctx: SessionContext) -> Layout:
     table = writer.table
     catalog = track_lookups(writer.engine.catalog_of(ctx), writer.dependencies)
     children = () if table.temporary else list_children(catalog, ctx, table)
     parents = [catalog.table(key.ref_database, key.ref_table) for key in table.foreign_keys]
     definitions = tuple(map(id, chain((table,), parents, *children)))
-    key = definitions, ctx.settings, ctx.postponed_keys is None, frozenset(writer.logged_actions)
+    key = definitions, _identify_rules(ctx), frozenset(writer.logged_actions)
     if (layout := _LAYOUTS.get(key)) is None:
         layout = _LAYOUTS[key] = Layout(writer, parents, children, ctx)
     return layout
@@ -131,6 +136,8 @@ class Layout:
         self._parents = parents  # No other object may get the id of a definition in the key of `_LAYOUTS`.
         self._code = Assembler(0, ctx.settings.tzinfo)
         self._postpones = ctx.postponed_keys is not None
+        # A replica postpones keys too, but it waits for their parents as MySQL does.
+        self._skips_uncommitted = self._postpones and ctx.private_catalog is not None
         self._logged_actions = writer.logged_actions
         self.children = children
         self.related: dict[int, Table] = {}
@@ -258,12 +265,13 @@ class Layout:
             "on_update": _ACTIONS.get(key.on_update, "Restrict"),
             "has_other_types": has_other_types,
             "is_postgresql": self._postpones,
+            "skips_uncommitted": self._skips_uncommitted,
             "postpones": (after_deletion, after_update),
         }
 
 
 def describe_table(writer: TableWriter, ctx: SessionContext) -> TableDescription:
-    key = ctx.settings, ctx.postponed_keys is None
+    key = _identify_rules(ctx)
     description: TableDescription | None = writer.descriptions.get(key)
     if description is None:
         description = writer.descriptions[key] = TableDescription(writer, ctx)

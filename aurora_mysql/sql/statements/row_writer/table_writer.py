@@ -95,7 +95,7 @@ class TableWriter:
         self.related: dict[int, Table] = {}
         self._children: dict[int, TableWriter] = {}
         #: The cache of `describe_table`.
-        self.descriptions: dict[tuple[SessionSettings, bool], Any] = {}
+        self.descriptions: dict[tuple[SessionSettings, bool, bool], Any] = {}
         self.columns = tuple([c for c in table.columns if c.name != HIDDEN_KEY])
         self.auto = table.auto_increment_column
         self.auto_position = None if self.auto is None else table.position[self.auto.name.lower()]

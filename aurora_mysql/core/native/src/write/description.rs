@@ -139,6 +139,8 @@ pub struct ForeignKey {
     pub has_other_types: bool,
     /// PostgreSQL's rules apply: a check locks only keys, a cascade has any depth, and both respect a snapshot.
     pub is_postgresql: bool,
+    /// As in PostgreSQL, a child doesn't wait for a parent that another transaction has inserted but not committed.
+    pub skips_uncommitted: bool,
     /// Whether the event loop checks a violation again later: after a deletion, and after any other write.
     pub postpones: (bool, bool),
     /// The child table, which is described when a cascade first reaches it.

@@ -8,6 +8,7 @@ use crate::context::Declined;
 use crate::exec::locking::name_row;
 use crate::locks::mode::Mode;
 use crate::locks::name::{Kind, Name};
+use crate::transaction::context::Grant;
 use crate::values::{Row, Value, key};
 
 impl<'a> Writer<'a> {
@@ -90,8 +91,14 @@ impl<'a> Writer<'a> {
         if key.is_primary {
             let normalized = self.normalize(owner, &parent.key, values).await?;
             let mode = if key.is_postgresql { Mode::KeyShare } else { Mode::Shared };
-            return Ok(self.lock_row(parent, normalized, mode).await?.is_some()
-                && !self.context.find_changes(parent.id, || encode_identity(parent, normalized)).may_be_replaced);
+            let exists = if key.skips_uncommitted {
+                self.lock_existing_row(parent, normalized, mode).await?
+            } else {
+                self.lock_row(parent, normalized, mode).await?.is_some()
+            };
+            return Ok(
+                exists && !self.context.find_changes(parent.id, || encode_identity(parent, normalized)).may_be_replaced
+            );
         }
         self.lock_table(parent.id, Mode::KeyShare).await?;
         // Another transaction may have written the parent, and commit it while this one looks or waits.
@@ -106,11 +113,30 @@ impl<'a> Writer<'a> {
                     return Ok(!changes.is_written && !changes.may_be_replaced);
                 }
             }
+            if key.skips_uncommitted {
+                break;
+            }
             if is_first {
                 self.wait_for_parent(owner, key, parent, values).await?;
             }
         }
         Ok(false)
+    }
+
+    /// Locks a row that is committed or the transaction's own, and returns whether it exists.
+    ///
+    /// If there is none, this neither waits for a transaction that is inserting the key nor blocks a later one.
+    async fn lock_existing_row(&mut self, identity: &Identity, key: Row<'a>, mode: Mode) -> Outcome<bool> {
+        let name = Name::of_key(identity.id, None, key.iter().copied());
+        let needs_lock = self.lock_table(identity.id, mode).await?;
+        let grant = if needs_lock { self.context.try_lock(&name, mode) } else { Grant::Held };
+        let exists = self.find_by_key(identity, key).await?.is_some();
+        match grant {
+            Grant::Busy if exists => return Ok(self.lock_row(identity, key, mode).await?.is_some()),
+            Grant::New(held) if !exists => self.context.weaken(&name, held),
+            _ => {}
+        }
+        Ok(exists)
     }
 
     async fn wait_for_parent(
