@@ -60,6 +60,22 @@ def test_a_warm_insert_keeps_what_it_has_read_before_a_wait(endpoint, reference,
     assert tester.counts["waits"]
 
 
+@pytest.mark.parametrize(("option", "status"), [("NOWAIT", "55P03"), ("SKIP LOCKED", "SELECT 0")])
+def test_only_postgresql_waits_for_a_row_that_was_updated_and_deleted(endpoint, reference, option, status):
+    script = parse_script(f"""
+        schema CREATE TABLE t (id int PRIMARY KEY, v int)
+        data INSERT INTO t VALUES (1, 1)
+        A BEGIN
+        A UPDATE t SET v = 2
+        A DELETE FROM t
+        B SELECT id FROM t FOR KEY SHARE {option}
+        A COMMIT""")
+    with closing(Tester(endpoint, reference)) as tester:
+        outcome = tester.replay(script)
+    assert outcome.verdict == Verdict.KNOWN_LOCK, describe(script, outcome)
+    assert outcome.ours.status == status
+
+
 @pytest.mark.parametrize(("end", "verdict"), [("COMMIT", Verdict.NOT_SERIALIZABLE), ("ROLLBACK", Verdict.SERIALIZABLE)])
 def test_the_search_for_a_serial_order_finds_write_skew(reference, end, verdict):
     script = parse_script(WRITE_SKEW.format(end=end))

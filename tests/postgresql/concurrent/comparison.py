@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from tests.postgresql.concurrent.databases import DEADLOCK, TABLES, WAITS, Event
-from tests.postgresql.concurrent.known import has_stronger_lock, may_skip_table_lock
+from tests.postgresql.concurrent.known import has_stronger_lock, ignores_wait_policy, may_skip_table_lock
 from tests.postgresql.concurrent.script import SESSIONS, Script, Step
 
 
@@ -104,6 +104,8 @@ def _judge(script: Script, own: Event, other: Event, ours: list[Event]) -> Verdi
     if (waits_longer or is_blocked) and has_stronger_lock(script, before, other.at):
         return Verdict.KNOWN_LOCK
     if other.status == WAITS and may_skip_table_lock(script, before, other.at):
+        return Verdict.KNOWN_LOCK
+    if other == Event(own.at, WAITS) and ignores_wait_policy(script, before, own):
         return Verdict.KNOWN_LOCK
     are_stopped = all(event.error or event.status == WAITS for event in (own, other))
     if are_stopped and own.at == other.at and script.steps[own.at].has_parts:

@@ -75,6 +75,19 @@ def may_skip_table_lock(script: Script, before: list[Event], at: int) -> bool:
     return False
 
 
+def ignores_wait_policy(script: Script, before: list[Event], own: Event) -> bool:
+    """Return whether PostgreSQL's wait, where the endpoint has the event `own`, is for a newer version of a row.
+
+    FOR KEY SHARE locks those versions too, and heap_lock_updated_tuple() knows neither NOWAIT nor SKIP LOCKED. Such a
+    query has nothing else to wait for, unless a table is locked.
+    """
+    sql = script.steps[own.at].sql
+    match = re.fullmatch(r"SELECT [^()]* FROM .* FOR KEY SHARE( OF \w+)? (NOWAIT|SKIP LOCKED)", sql)
+    if match is None or any("LOCK TABLE" in script.steps[event.at].sql for event in before):
+        return False
+    return own.status == "55P03" if match[2] == "NOWAIT" else not own.error
+
+
 def _has_deferred_reference(schema: tuple[str, ...], text: str) -> bool:
     # A deferred key locks the parent when the child is written, and not when the key is checked.
     for match in filter(None, map(_DEFERRABLE_KEY.match, schema)):
