@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import aclosing, nullcontext
 from dataclasses import replace
 from functools import cached_property
 from typing import Self
 
-from aurora_mysql.core._native import Rows
-from aurora_mysql.engine.transaction.write_input import RowCollector, WriteInput, create_spool, read_batches
+from aurora_mysql.engine.transaction.write_input import RowCollector, WriteInput, read_batches
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.lexer import Token, tokenize
@@ -94,18 +92,18 @@ class InsertSource:
     async def _read_whole(self, execution: Execution, query: Statement) -> AsyncGenerator[list[Row], None]:
         """Read the whole result first, since the transaction cannot write while it has an open query."""
         session = execution.session
-        spool, row_count = create_spool(session.executor.engine), 0
+        found, row_count = RowCollector(session.executor.engine), 0
         watched = Batch(self._scope.table, session.write_context.view)
         with change_write_context(session, batch=watched) if self._calls_code or self._streams_code else nullcontext():
             outcome = await session.execute(query, execution.params, [TEXT] * len(query.fields or ()))
             async with open_batches(outcome) as batches:
                 async for batch in batches:
                     row_count += batch.row_count
-                    await asyncio.to_thread(spool.add_rows, Rows([(bytes(batch.data),)]))
+                    await found.add([(bytes(batch.data),)])
         watched.check(row_count)
         watched.is_computed = True
         with change_write_context(session, batch=watched) if self._streams_code and row_count > 1 else nullcontext():
-            async for spooled in read_batches(spool):
+            async for spooled in read_batches(await found.finish()):
                 for messages in (part for (data,) in spooled for part in split_rows(data)):
                     yield await map_rows(session, _decode_row, messages)
 
