@@ -76,6 +76,21 @@ def test_only_postgresql_waits_for_a_row_that_was_updated_and_deleted(endpoint, 
     assert outcome.ours.status == status
 
 
+@pytest.mark.parametrize(("clause", "status"), [("", "23505"), ("ON CONFLICT (u) DO NOTHING", "INSERT 0 0")])
+def test_only_postgresql_waits_for_an_update_of_the_other_columns_of_a_duplicate(endpoint, reference, clause, status):
+    script = parse_script(f"""
+        schema CREATE TABLE t (id int PRIMARY KEY, u int UNIQUE, v int)
+        data INSERT INTO t VALUES (1, 1, 1)
+        A BEGIN
+        A UPDATE t SET v = 2
+        B INSERT INTO t VALUES (2, 1, 1) {clause}
+        A COMMIT""")
+    with closing(Tester(endpoint, reference)) as tester:
+        outcome = tester.replay(script)
+    assert outcome.verdict == Verdict.KNOWN_LOCK, describe(script, outcome)
+    assert outcome.ours.status == status
+
+
 @pytest.mark.parametrize(("end", "verdict"), [("COMMIT", Verdict.NOT_SERIALIZABLE), ("ROLLBACK", Verdict.SERIALIZABLE)])
 def test_the_search_for_a_serial_order_finds_write_skew(reference, end, verdict):
     script = parse_script(WRITE_SKEW.format(end=end))

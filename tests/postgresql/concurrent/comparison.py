@@ -8,7 +8,12 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from tests.postgresql.concurrent.databases import DEADLOCK, TABLES, WAITS, Event
-from tests.postgresql.concurrent.known import has_stronger_lock, ignores_wait_policy, may_skip_table_lock
+from tests.postgresql.concurrent.known import (
+    finds_duplicate_at_once,
+    has_stronger_lock,
+    ignores_wait_policy,
+    may_skip_table_lock,
+)
 from tests.postgresql.concurrent.script import SESSIONS, Script, Step
 
 
@@ -80,11 +85,11 @@ def compare(script: Script, ours: list[Event], theirs: list[Event]) -> Outcome:
         if Event(own.at, WAITS) in ours and _has_other_row_order(own, other):
             continue
         if _normalize(script, own) != _normalize(script, other):
-            return Outcome(_judge(script, own, other, ours), own, other)
+            return Outcome(_judge(script, own, other, ours, theirs), own, other)
     return Outcome(Verdict.SAME)
 
 
-def _judge(script: Script, own: Event, other: Event, ours: list[Event]) -> Verdict:
+def _judge(script: Script, own: Event, other: Event, ours: list[Event], theirs: list[Event]) -> Verdict:
     statuses = (own.status, other.status)
     if own.status == "0A000":
         return Verdict.REFUSED
@@ -106,6 +111,8 @@ def _judge(script: Script, own: Event, other: Event, ours: list[Event]) -> Verdi
     if other.status == WAITS and may_skip_table_lock(script, before, other.at):
         return Verdict.KNOWN_LOCK
     if other == Event(own.at, WAITS) and ignores_wait_policy(script, before, own):
+        return Verdict.KNOWN_LOCK
+    if other == Event(own.at, WAITS) and finds_duplicate_at_once(script, before, own, theirs):
         return Verdict.KNOWN_LOCK
     are_stopped = all(event.error or event.status == WAITS for event in (own, other))
     if are_stopped and own.at == other.at and script.steps[own.at].has_parts:

@@ -88,6 +88,15 @@ def ignores_wait_policy(script: Script, before: list[Event], own: Event) -> bool
     return own.status == "55P03" if match[2] == "NOWAIT" else not own.error
 
 
+def finds_duplicate_at_once(script: Script, before: list[Event], own: Event, theirs: list[Event]) -> bool:
+    """Return whether PostgreSQL waits for an update of a duplicate's other columns, and then has the event `own` too."""
+    step, (*_, end) = script.steps[own.at], (event for event in theirs if event.at == own.at)
+    others = [script.steps[event.at].sql for event in before if script.steps[event.at].session != step.session]
+    is_duplicate = "_u_key" in own.error or bool(re.search(r"CONFLICT( \(u\))? DO NOTHING", step.sql))
+    has_update = any(re.search(r"SET [vp] =", sql) for sql in others)
+    return is_duplicate and has_update and (end.status == WAITS or end[:3] == own[:3])
+
+
 def _has_deferred_reference(schema: tuple[str, ...], text: str) -> bool:
     # A deferred key locks the parent when the child is written, and not when the key is checked.
     for match in filter(None, map(_DEFERRABLE_KEY.match, schema)):
