@@ -89,7 +89,7 @@ def ignores_wait_policy(script: Script, before: list[Event], own: Event) -> bool
 
 
 def finds_duplicate_at_once(script: Script, before: list[Event], own: Event, theirs: list[Event]) -> bool:
-    """Return whether PostgreSQL waits for an update of a duplicate's other columns, and then has the event `own` too."""
+    """Return whether PostgreSQL waits for an update of a duplicate's other columns, and then ends like `own`."""
     step, (*_, end) = script.steps[own.at], (event for event in theirs if event.at == own.at)
     others = [script.steps[event.at].sql for event in before if script.steps[event.at].session != step.session]
     is_duplicate = "_u_key" in own.error or bool(re.search(r"CONFLICT( \(u\))? DO NOTHING", step.sql))
