@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
-from aurora_mysql.postgresql.code.announcements import Announcer, is_plain_value
+from aurora_mysql.postgresql.code.announcements import Announcer, is_plain_value, write_argument
 from aurora_mysql.postgresql.code.embedded_sql import (
     QUERY_KEYWORDS,
     WRITE_KEYWORDS,
@@ -18,6 +18,7 @@ from aurora_mysql.postgresql.code.embedded_sql import (
     needs_session,
     uses_session,
 )
+from aurora_mysql.postgresql.code.loop_rows import write_effect_test, write_repetition
 from aurora_mysql.postgresql.code.replaced_calls import REPLACED_FUNCTION
 from aurora_mysql.postgresql.code.requests import LOOP_ROWS, REPEAT_MARK, Options, Use, write_request
 from aurora_mysql.postgresql.code.setting_names import find_setting
@@ -168,7 +169,7 @@ class _Rewriter:
         tokens, announcer = self._tokens[start : self._at], self._announcer
         is_whole = len(self._expressions) < 2
         if not is_whole and any(len(announcer.list_names(one)) > 1 for one in self._expressions):
-            for expression in filter(is_plain_value, self._expressions):
+            for expression in self._expressions:
                 if condition := announcer.write(tokens[0], expression, is_whole=True):
                     self._surround(expression, condition)
         condition = announcer.write(tokens[0], tokens, is_whole=is_whole, is_declaration=is_declaration)
@@ -177,13 +178,14 @@ class _Rewriter:
 
     def _surround(self, expression: Sequence[Token], condition: str) -> None:
         """Announce an expression that no statement can precede."""
-        self._insert(expression[0].start, f" pg_catalog.mirror_after({condition}, ")
-        self._insert(expression[-1].end, ") ")
+        opening, closing = ("", "") if is_plain_value(expression) else ("(SELECT ", ")")
+        self._insert(expression[0].start, f" pg_catalog.mirror_after({condition}, {opening}")
+        self._insert(expression[-1].end, f"{closing}) ")
         self._announcer.forget(expression)
 
     def _write_announced(self, expression: Sequence[Token], value: str) -> str:
         """Return `value`, which is the new text of an expression, after the announcement of its calls."""
-        if self._uses_session(expression) or not is_plain_value(expression):
+        if self._uses_session(expression):
             return value
         condition = self._announcer.write(self._tokens[self._statement_start], expression, is_whole=True)
         self._announcer.forget(expression)
@@ -198,7 +200,9 @@ class _Rewriter:
     def _write_text(self, expression: Sequence[Token], names: Names) -> str:
         """Return an expression whose value may become its text."""
         text = self._get_text(expression)
-        return self._write_request("value", f"SELECT {text}", names) if self._uses_session(expression) else text
+        if not self._uses_session(expression):
+            return write_argument(expression, text)
+        return self._write_request("value", f"SELECT {text}", names)
 
     def _rewrite_text(self, expression: Sequence[Token], names: Names, cast: str = "") -> None:
         self._expressions.append(expression)
@@ -214,8 +218,7 @@ class _Rewriter:
             self._rewrite_text(expression, names)
             return
         self._expressions.append(expression)
-        select = "SELECT " if len(split_tokens(expression, "FROM")) > 1 else ""
-        sql = f"SELECT ({select}{self._get_text(expression)})::{type_name}"
+        sql = f"SELECT ({write_argument(expression, self._get_text(expression))})::{type_name}"
         self._replace(expression, f" {self._write_request('value', sql, names)} ")
 
     def _read_condition(self, names: Names, *ends: str) -> None:
@@ -225,7 +228,7 @@ class _Rewriter:
         """Return an expression with the same type. If it uses tables, its value is fetched before the statement."""
         text = self._get_text(expression)
         if not self._uses_session(expression):
-            return text
+            return write_argument(expression, text)
         name = f"mirror_{expression[0].start}"
         self._declarations.append(f"{name} record;")
         self._preparations.append(f"EXECUTE {self._write_request('single', f'SELECT {text}', names)} INTO {name};")
@@ -244,6 +247,13 @@ class _Rewriter:
             self._replace(
                 tokens, f" {self._write_source(self._write_request(use, self._get_text(tokens), names), use)} "
             )
+        elif use == "loop" and self._options.read_ahead != "always" and (has_effects := write_effect_test(tokens)):
+            is_repeated = f"{has_effects} AND NOT pg_catalog.mirror_call('is_atomic')::pg_catalog.bool"
+            self._declarations.append(_COPIES)
+            self._preparations.append(f"IF {is_repeated} THEN mirror_copies := {LOOP_ROWS[0]}; END IF;")
+            before, after = write_repetition(f"{has_effects} AND mirror_copies > 0")
+            self._insert(tokens[0].start, before)
+            self._insert(tokens[-1].end, after)
 
     def _write_source(self, request: str, use: Use) -> str:
         """Return the EXECUTE for a request. A loop that may have to read one row at a time must see the reply first."""

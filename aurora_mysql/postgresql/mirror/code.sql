@@ -158,6 +158,14 @@ BEGIN
         AND pronamespace <> 'pg_catalog'::regnamespace AND prolang NOT IN (12, 13) AND (prosrc = '' OR prosrc LIKE '%(%'));
 END $$;
 
+-- Unlike mirror_has_both(), this counts the functions that the session answers, such as nextval().
+CREATE FUNCTION mirror_has_effects(names name[]) RETURNS bool IMMUTABLE SET search_path = pg_catalog, pg_temp
+LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN EXISTS (SELECT FROM pg_proc WHERE proname = ANY (names) AND provolatile = 'v'
+        AND prolang NOT IN (12, 13) AND (prosrc = '' OR prosrc LIKE '%(%'));
+END $$;
+
 -- endpoint.views has two lines for each running function, the outermost first: one for the query of a loop, and one for
 -- another statement. Unless a line is empty, it has a token, and the statement's line number and frame.
 CREATE FUNCTION mirror_hold_view(line int, is_held bool, is_loop bool) RETURNS bool LANGUAGE plpgsql AS $$

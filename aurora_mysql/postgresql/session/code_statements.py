@@ -16,8 +16,9 @@ from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.code.announcements import list_calls
 from aurora_mysql.postgresql.code.clock_keywords import pin_clock
 from aurora_mysql.postgresql.code.embedded_sql import QUERY_KEYWORDS, WRITE_KEYWORDS, Names, needs_session
+from aurora_mysql.postgresql.code.loop_rows import write_repetition
 from aurora_mysql.postgresql.code.plpgsql import rewrite_block
-from aurora_mysql.postgresql.code.requests import VARIABLE, Options
+from aurora_mysql.postgresql.code.requests import REPEAT_MARK, VARIABLE, Options
 from aurora_mysql.postgresql.code.routines import read_dollar_string, read_routine
 from aurora_mysql.postgresql.code.setting_names import find_setting
 from aurora_mysql.postgresql.demand import Demand
@@ -46,6 +47,7 @@ from aurora_mysql.postgresql.session.settings import ChangedSetting
 from aurora_mysql.postgresql.session.state import CommandSession
 from aurora_mysql.postgresql.session.statement_views import CodePosition
 from aurora_mysql.postgresql.statement import Outcome, Statement, change_write_context
+from aurora_mysql.postgresql.translate.call_counts import is_counted
 from aurora_mysql.postgresql.tree import SELECT, get_type
 from aurora_mysql.postgresql.write.with_writes import add_transition_tables, find_query
 from aurora_mysql.sql.access.privileges import accounts_of
@@ -121,6 +123,8 @@ async def run_for_code(
         await session.portals.close_code_cursors(owner, (variables.pop().text or "").split())
     statements = [text for _, text in split_statements(sql)] if options.is_dynamic else [sql]
     if options.may_stay and await _can_stay(session, statements):
+        if options.use == "loop" and len(statements) == 1 and not _reads_ahead(session, options):
+            sql = await _repeat_rows(session, sql)
         return json.dumps([pin_clock(sql), _register_settings(statements, inherited)])
     if any(position):
         await session.transaction.enter_engine()
@@ -150,6 +154,21 @@ async def _can_stay(session: CommandSession, statements: Sequence[str]) -> bool:
             if len({one.is_volatile for one in called}) > 1:
                 return False
     return True
+
+
+def _reads_ahead(session: CommandSession, options: Options) -> bool:
+    return session.write_context.is_atomic if options.read_ahead == "atomic" else options.read_ahead == "always"
+
+
+async def _repeat_rows(session: CommandSession, sql: str) -> str:
+    """Return the text of EXECUTE for a loop that must not call functions with effects ahead of its body."""
+    tokens = next(filter(None, split_tokens(list(tokenize(sql)), ";")))
+    added = (await session.database.refresh(session.ctx)).added.functions.values()
+    counted = {"nextval", "setval", *(one.name.partition(".")[2] for one in added if is_counted(one))}
+    if tokens[0].keyword not in QUERY_KEYWORDS or counted.isdisjoint(one.name for one in list_calls(tokens)):
+        return sql
+    before, after = write_repetition("true")
+    return before + sql[tokens[0].start : tokens[-1].end] + after + REPEAT_MARK
 
 
 def _list_replaced(before: Catalog, after: Catalog, database: str | None) -> list[str]:
@@ -310,9 +329,7 @@ async def _write_reply(session: CommandSession, options: Options, result: _Resul
         names = ["value"] if options.use == "single" else [field.name for field in fields]
         items = [f"{value} AS {quote_name(name)}" for value, name in zip(values, names, strict=True)]
     if cursor:
-        reads_ahead = (
-            session.write_context.is_atomic if options.read_ahead == "atomic" else options.read_ahead == "always"
-        )
+        reads_ahead = _reads_ahead(session, options)
         return write_cursor_query(cursor, items, is_loop=options.use == "loop", reads_ahead=reads_ahead)
     data = quote_literal(json.dumps(rows[:2] if options.use == "first" else rows, ensure_ascii=False))
     return f"SELECT {', '.join(items)} FROM pg_catalog.jsonb_array_elements({data}) r"

@@ -71,6 +71,8 @@ async def _answer_call(session: CommandSession, name: str, arguments: Sequence[s
                 feature = "replacing a function in SQL that the running statement may call afterwards"
                 raise unsupported(feature, "Call it in a later statement.")
             return ""
+        case ("is_atomic",):
+            return str(session.write_context.is_atomic)
         case "refuse", str(feature):
             raise unsupported(feature)
         case ("pg_advisory_unlock_all",):

@@ -163,3 +163,52 @@ SELECT once();
 SELECT twice() FROM generate_series(1, 2);
 SELECT dynamic();
 SELECT dynamic();
+--- an expression may have a label or the clauses of a query
+CREATE TABLE log (n int);
+CREATE FUNCTION seen() RETURNS int STABLE LANGUAGE sql AS 'SELECT count(*)::int FROM log';
+CREATE FUNCTION put() RETURNS int LANGUAGE sql AS 'INSERT INTO log VALUES (0) RETURNING n';
+CREATE FUNCTION labelled() RETURNS text LANGUAGE plpgsql AS $$
+DECLARE a int := (SELECT count(*) FROM log) + 1 y; b int; c text;
+BEGIN
+    EXECUTE 'SELECT $1, $2' y INTO b, c USING put() + seen() + 1 y, 'x' "z";
+    RAISE '% % % % % % % % % % %', a, b, c, put() + seen() + 1 y, put() + seen() || 'x' y, (ARRAY[put() + seen()])[1] y,
+        put() + seen() + a y, put() + seen() AS y, CASE WHEN put() = 0 THEN seen() END, put() + seen() WHERE true,
+        put() + seen() IS DISTINCT FROM 8;
+EXCEPTION WHEN raise_exception THEN RETURN SQLERRM;
+END $$;
+SELECT labelled();
+SELECT labelled();
+--- FOR reads a query without tables ahead only where its code could not commit
+CREATE TABLE log (id serial, n int);
+CREATE FUNCTION put(int) RETURNS int LANGUAGE sql AS 'INSERT INTO log (n) VALUES ($1) RETURNING n';
+CREATE PROCEDURE visit(last int) LANGUAGE plpgsql AS $$
+DECLARE r record; a int; b text;
+BEGIN
+    <<numbers>> FOR r IN SELECT put(g) AS n, g FROM generate_series(1, 12) g LOOP
+        CONTINUE WHEN r.g = 1;
+        FOR a, b IN VALUES (put(100), 'a'), (put(200), NULL) LOOP
+            PERFORM put(-a);
+            EXIT numbers WHEN r.n = last;
+        END LOOP;
+    END LOOP;
+    FOR a IN EXECUTE 'SELECT g FROM generate_series(1, 12) g WHERE put(g) > $1; -- all' USING 1 LOOP
+        EXIT WHEN a = last;
+        a := -a;
+    END LOOP;
+    PERFORM put(a);
+END $$;
+CALL visit(3);
+SELECT array_agg(n ORDER BY id) FROM log;
+BEGIN;
+CALL visit(2);
+COMMIT;
+DO $$ DECLARE a int; BEGIN
+    FOR a IN WITH w AS (SELECT generate_series(1, 3) g) SELECT put(g) FROM w LOOP a := put(-a); END LOOP;
+    PERFORM put(a);
+    FOR a IN SELECT put(1) WHERE false LOOP END LOOP;
+    PERFORM put(FOUND::int);
+    FOR a IN SELECT abs(g) FROM generate_series(1, 2) g LOOP PERFORM put(a); END LOOP;
+    FOR a IN SELECT nextval('log_id_seq') FROM generate_series(1, 20) LOOP EXIT; END LOOP;
+    PERFORM put(0);
+END $$;
+SELECT array_agg((id, n) ORDER BY id) FROM log;

@@ -1,0 +1,31 @@
+"""Make the mirror's FOR, which always reads ahead, compute one row at a time of a query that stays in the mirror.
+
+The query repeats each row to fill one read, and the loop skips the copies. See `REPEAT_MARK`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from aurora_mysql.postgresql.code.announcements import list_calls, write_names
+from aurora_mysql.postgresql.code.embedded_sql import QUERY_KEYWORDS
+from aurora_mysql.postgresql.code.requests import LOOP_ROWS
+from aurora_mysql.postgresql.lexer import Token
+
+
+def write_effect_test(query: Sequence[Token]) -> str:
+    """Return the condition that a query may call a function with effects, or '' if it has no calls."""
+    names = {one.name for one in list_calls(query)}
+    return f"pg_catalog.mirror_has_effects({write_names(names)})" if names and query[0].keyword in QUERY_KEYWORDS else ""
+
+
+def write_repetition(condition: str) -> tuple[str, str]:
+    """Return the text before and after a query, which repeats its rows if `condition` holds."""
+    first, later = LOOP_ROWS
+    # The reference to the row makes the planner read the query in the outer loop.
+    count = f"CASE WHEN {condition} THEN {later} + 0 * pg_catalog.num_nulls(mirror_row) END"
+    return (
+        " SELECT mirror_row.* FROM (SELECT * FROM (",
+        f") mirror_row OFFSET 0) mirror_row LEFT JOIN pg_catalog.generate_series(1, {count}) mirror_copy ON {condition}"
+        f" OFFSET CASE WHEN {condition} THEN {later - first} END ",
+    )
