@@ -181,3 +181,29 @@ def test_a_view_returns_with_its_table(pg, mysql):
     assert run_statement(pg, "TABLE v") == "42P01"
     mysql.query("RENAME TABLE away TO t")
     assert pg.execute("TABLE v").fetchall() == [(1,)]
+
+
+def test_trigger_stores_no_row_that_lacks_hidden_columns(endpoint, database, pg, user):
+    pg.execute(f"""CREATE TABLE t (a int, secret int); INSERT INTO t VALUES (1, 2); CREATE TABLE audit (data text);
+        GRANT SELECT (a), UPDATE (a) ON t TO {user}; GRANT INSERT ON audit TO {user}""")
+    define = "CREATE OR REPLACE FUNCTION f() RETURNS trigger {} LANGUAGE plpgsql AS $$ BEGIN {}; END $$".format
+    pg.execute(define("", "RETURN NEW"))
+    pg.execute("CREATE TRIGGER f AFTER UPDATE ON t REFERENCING NEW TABLE AS fresh FOR EACH ROW EXECUTE FUNCTION f()")
+    whole = "INSERT INTO audit VALUES (to_jsonb(NEW)); RETURN NULL"
+    with psycopg.connect(endpoint.dsn(database, user, "password"), autocommit=True) as limited:
+        for body in (
+            whole,
+            "INSERT INTO audit VALUES (ROW(OLD.*)); RETURN NEW",
+            "INSERT INTO audit SELECT to_jsonb(n) FROM fresh n; RETURN NEW",
+            "INSERT INTO audit VALUES (NEW.secret); RETURN NEW; EXCEPTION WHEN OTHERS THEN RETURN NEW",
+        ):
+            pg.execute(define("", body))
+            assert run_statement(limited, "UPDATE t SET a = 1") == "0A000", body
+        for options, body in (
+            ("", "IF NEW IS DISTINCT FROM OLD THEN INSERT INTO audit VALUES (NEW.a); END IF; RETURN OLD"),
+            ("", "INSERT INTO audit SELECT n.a FROM fresh n WHERE n.a > 0; RETURN coalesce(NEW, OLD)"),
+            ("SECURITY DEFINER", whole),
+        ):
+            pg.execute(define(options, body))
+            limited.execute("UPDATE t SET a = a + 1")
+    assert sorted(pg.execute("TABLE audit")) == [("2",), ("3",), ('{"a": 4, "secret": 2}',)]

@@ -14,9 +14,11 @@ from aurora_mysql.postgresql.code.routines import read_routine
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.lexer import quote_literal, split_tokens, tokenize
 from aurora_mysql.postgresql.mirror.alterations import name_trigger_function
+from aurora_mysql.postgresql.mirror.names import list_declared_columns
 from aurora_mysql.postgresql.mirror.schema import Relation
 from aurora_mysql.postgresql.rows.storage import ColumnCodec
 from aurora_mysql.postgresql.statement import Session, change_write_context
+from aurora_mysql.postgresql.write.hidden_columns import may_miss_columns
 from aurora_mysql.postgresql.write.with_writes import encode_rows, write_row_source
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.result import Value
@@ -59,6 +61,7 @@ class Trigger:
         self._function = text[call[1].start : call[opening].start]
         self.function_name = call[opening - 1].name
         self._arguments = [token.text[1:-1].replace("''", "'") for token in call[opening + 1 : -1 : 2]]
+        self._column_count = len(list_declared_columns(table))
         self._codecs: tuple[Relation, list[ColumnCodec]] | None = None
 
     def applies_to(self, assigned: Collection[str]) -> bool:
@@ -70,6 +73,7 @@ class Trigger:
         if not self._is_checked_early:
             return True
         async with self._enter(session) as (_, relation, codecs):
+            self._refuse_missing_columns(self._condition, relation, old, new)
             sql = f"SELECT {self._write_source(relation, session.write_context.trigger_depth)}"
             response = await session.mirror.query(sql, [_write_record(_format_row(codecs, row)) for row in (new, old)])
         return bool(response.data_rows)
@@ -90,10 +94,13 @@ class Trigger:
             if self.timing == "BEFORE" and texts[0] is not None:  # The generated columns are computed afterwards.
                 texts[0] = [None if codec.is_generated else text for codec, text in zip(codecs, texts[0], strict=True)]
             sql = self._write_query(function, relation, depth)
+            self._refuse_missing_columns(self._condition, relation, old, new)
             with change_write_context(session, transition_tables=tables, trigger_depth=depth + 1):
                 response = await session.mirror.query(sql, list(map(_write_record, texts)))
         if not response.data_rows:
             return {}
+        if len(relation.attributes) < self._column_count:
+            self._refuse_missing_columns(self._get_body(session), relation, old, new)
         is_null, *results = response.decode_rows()[0]
         if is_null == "1":
             return None
@@ -104,6 +111,25 @@ class Trigger:
             for codec, text, result in zip(codecs, texts[0], results, strict=True)
             if result != text and not codec.is_generated
         }
+
+    def _get_body(self, session: Session) -> str:
+        """Return the function's text, or for a built-in one, what it does with whole rows."""
+        function = session.catalog.find_object(self.table.database, "FUNCTION", f"{self._function}()")
+        if function is None:
+            return "new = old" if self.function_name == "suppress_redundant_updates_trigger" else ""
+        return read_routine(function.statements[0]).body or ""
+
+    def _refuse_missing_columns(self, code: str, relation: Relation, old: Row, new: Row) -> None:
+        """Fail if code may depend on columns that the mirror of its account lacks. PostgreSQL shows a trigger all."""
+        if len(relation.attributes) >= self._column_count or not (self.is_row or self.transitions):
+            return
+        visible = {one.position for one in relation.attributes.values()}
+        hidden = {one.name: self.table.position[one.name.lower()] for one in list_declared_columns(self.table)}
+        hidden = {name: at for name, at in hidden.items() if at not in visible}
+        are_changed = bool(old and new) and any(old[at] != new[at] for at in hidden.values())
+        if may_miss_columns(code, hidden, self.transitions.values(), are_changed=are_changed):
+            feature = f'trigger "{self.name}", which uses whole rows, for an account that sees only some columns'
+            raise unsupported(feature, "Give its function SECURITY DEFINER, or grant a privilege on the whole table.")
 
     @asynccontextmanager
     async def _enter(self, session: Session) -> AsyncIterator[tuple[str, Relation, list[ColumnCodec]]]:
