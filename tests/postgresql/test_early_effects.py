@@ -85,3 +85,34 @@ def test_later_statement_calls_the_body_that_another_session_has_stored(endpoint
             assert pg.execute("SELECT outer_value()", prepare=True).fetchall() == [(value - 1,)]
             other.execute(replace(value))
         assert pg.execute("SELECT outer_value()", prepare=True).fetchall() == [(3,)]
+
+
+def test_cursor_may_pause_after_a_function_in_from(pg):
+    pg.execute(SCHEMA)
+    pg.execute("""CREATE FUNCTION claim() RETURNS SETOF int LANGUAGE sql
+        AS 'INSERT INTO log VALUES (0); INSERT INTO done SELECT id FROM job RETURNING n'""")
+    for query in (
+        "SELECT n FROM claim() n JOIN job ON id = n",
+        "SELECT n FROM (SELECT n FROM claim() n) q JOIN job ON id = n",
+        "WITH w AS (SELECT n FROM claim() n) SELECT n FROM w JOIN job ON id = n",
+    ):
+        pg.execute(f"DO $$ DECLARE r record; BEGIN FOR r IN {query} LOOP EXIT; END LOOP; END $$")
+    assert pg.execute("SELECT count(*) FROM done").fetchall() == [(12,)]
+
+
+def test_query_with_one_group_and_no_aggregate_has_no_effects(pg):
+    pg.execute(f"{SCHEMA}; CREATE SEQUENCE s")
+    for sql in (
+        "WITH w AS (SELECT note(id) FROM job) SELECT 1 FROM w HAVING true",
+        "WITH w AS (SELECT note(id) FROM job), v AS (TABLE w) SELECT (SELECT 1 FROM v GROUP BY ())",
+        "SELECT 1 FROM job, note(1) GROUP BY ()",
+        "SELECT 1 FROM job WHERE nextval('s') > 0 HAVING true",
+    ):
+        assert run_statement(pg, sql) == "0A000", sql
+    for sql in (
+        "WITH w AS (SELECT note(id) FROM job) SELECT 1 FROM w HAVING count(*) = 4",
+        "WITH w AS (SELECT count_done() FROM job) SELECT 1 FROM w HAVING true",
+        "WITH w AS (INSERT INTO done VALUES (note(1)) RETURNING n) SELECT 1 FROM w HAVING true",
+    ):
+        assert pg.execute(sql).fetchall() == [(1,)]
+    assert pg.execute("SELECT count(*) FROM log").fetchall() == [(5,)]

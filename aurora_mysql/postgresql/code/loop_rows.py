@@ -16,7 +16,9 @@ from aurora_mysql.postgresql.lexer import Token
 def write_effect_test(query: Sequence[Token]) -> str:
     """Return the condition that a query may call a function with effects, or '' if it has no calls."""
     names = {one.name for one in list_calls(query)}
-    return f"pg_catalog.mirror_has_effects({write_names(names)})" if names and query[0].keyword in QUERY_KEYWORDS else ""
+    return (
+        f"pg_catalog.mirror_has_effects({write_names(names)})" if names and query[0].keyword in QUERY_KEYWORDS else ""
+    )
 
 
 def write_repetition(condition: str) -> tuple[str, str]:

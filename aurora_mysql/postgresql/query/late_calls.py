@@ -13,6 +13,7 @@ from aurora_mysql.postgresql.translate.call_counts import (
     has_counted_calls,
     has_effects,
     inline_subquery,
+    is_correlated,
     list_functions,
 )
 from aurora_mysql.postgresql.translate.scope import identify
@@ -101,3 +102,14 @@ def may_use_tables(root: object, builtins: Builtins) -> bool:
 def calls_volatile_code(root: object, builtins: Builtins) -> bool:
     """Return True if an expression calls a function that may write, and that sees the rows of its own statement."""
     return any(one.may_use_tables and one.is_volatile for one in list_functions(root, builtins))
+
+
+def calls_code_per_row(query: Node, builtins: Builtins) -> bool:
+    """Return False if a query has such calls only in FROM, with constant arguments. Each of those runs whole, once."""
+    for one in query["rtable"] or ():
+        if query["setOperations"] or is_correlated(one) or not (one.get("subquery") or one.get("functions")):
+            if calls_volatile_code(one, builtins):
+                return True
+        elif one.get("subquery") and calls_code_per_row(one["subquery"], builtins):
+            return True
+    return calls_volatile_code({**query, "rtable": None}, builtins)

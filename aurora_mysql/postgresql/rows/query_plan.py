@@ -15,7 +15,7 @@ from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.mirror.builtins import Builtins, load_builtins
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.evaluator import Evaluator
-from aurora_mysql.postgresql.query.late_calls import LateCalls, calls_volatile_code
+from aurora_mysql.postgresql.query.late_calls import LateCalls, calls_code_per_row, calls_volatile_code
 from aurora_mysql.postgresql.query.privileges import check_privileges, collect_privileges
 from aurora_mysql.postgresql.query.runner import Query
 from aurora_mysql.postgresql.rows.deferred import MAX_COUNT, deliver, refuse_pause, replace_limit
@@ -113,6 +113,8 @@ class QueryPlan:
         assert tree is not None
         rows = await read_all(session, await self._run(session, params, formats))
         is_ahead = session.effect_count > effect_count + 1 and not reads_all_input(tree)
+        if is_ahead:
+            is_ahead = calls_code_per_row(tree, await load_builtins(session.mirror, self._statement.schema.added))
         async with open_batches(Outcome("", rows)) as batches:
             async for batch in batches:
                 if is_ahead:

@@ -56,6 +56,7 @@ from aurora_mysql.postgresql.statement import (
     get_demand,
 )
 from aurora_mysql.postgresql.tree import ACL_INSERT, INSERT, SELECT
+from aurora_mysql.postgresql.write.lazy_queries import refuse_unread_sources
 from aurora_mysql.postgresql.write.locking_query import plan_locking_query
 from aurora_mysql.postgresql.write.planner import plan_write
 from aurora_mysql.postgresql.write.postponed import check_postponed
@@ -318,7 +319,9 @@ class ClientSession:
     async def plan(self, statement: Statement) -> Plan:
         if statement.tree is None:
             return await _UTILITY_PLANNERS[statement.keyword](self, statement)
-        if (plan := plan_substatement(statement, await load_builtins(self.mirror, statement.schema.added))) is not None:
+        builtins = await load_builtins(self.mirror, statement.schema.added)
+        refuse_unread_sources(statement, builtins)
+        if (plan := plan_substatement(statement, builtins)) is not None:
             return plan
         if statement.tree["commandType"] != SELECT:
             return await plan_write(self, statement)

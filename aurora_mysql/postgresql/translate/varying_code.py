@@ -17,6 +17,7 @@ from aurora_mysql.postgresql.translate.call_counts import list_functions
 #: Code with one of these words runs unknown text, or shows the client each of its calls.
 _VISIBLE_WORDS = frozenset(("execute", "notice", "warning", "info", "notify", "set"))
 _TABLE_WORDS = ("from", "insert", "update", "merge", "table", "execute", "notify")
+_WRITE_WORDS = ("insert", "update", "delete", "merge", "truncate", "execute", "call", "notify", "nextval")
 _LASTING_EFFECT = re.compile(r"setval|pg_notify|pg_(try_)?advisory_.*")
 
 
@@ -44,6 +45,12 @@ def may_call_nextval(root: object, builtins: Builtins, catalog: Catalog) -> bool
 def may_leave_effects(root: object, builtins: Builtins, catalog: Catalog) -> bool:
     """Return True if that text sets a sequence, sends a notification or uses an advisory lock."""
     return any(map(_LASTING_EFFECT.fullmatch, _list_reached_names(root, builtins, catalog)))
+
+
+def may_have_effects(root: object, builtins: Builtins, catalog: Catalog) -> bool:
+    """Return True if an expression or that text has such effects, calls nextval() or may write."""
+    names = _list_reached_names(root, builtins, catalog) | {one.name for one in list_functions(root, builtins)}
+    return any(map(_LASTING_EFFECT.fullmatch, names)) or not names.isdisjoint(_WRITE_WORDS)
 
 
 def may_leave_effects_without_tables(root: object, builtins: Builtins, catalog: Catalog) -> bool:

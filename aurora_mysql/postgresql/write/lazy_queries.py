@@ -11,6 +11,7 @@ from contextlib import aclosing
 from copy import deepcopy
 
 from aurora_mysql.postgresql import types
+from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.mirror.builtins import Builtins
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.privileges import check_privileges, collect_privileges
@@ -18,8 +19,9 @@ from aurora_mysql.postgresql.query.runner import Query
 from aurora_mysql.postgresql.rows.deferred import replace_limit
 from aurora_mysql.postgresql.rows.row_query import RowQuery
 from aurora_mysql.postgresql.statement import Session, Statement
-from aurora_mysql.postgresql.translate.call_counts import list_functions
+from aurora_mysql.postgresql.translate.call_counts import has_counted_calls, list_functions
 from aurora_mysql.postgresql.translate.subqueries import find_outer_nodes
+from aurora_mysql.postgresql.translate.varying_code import may_have_effects
 from aurora_mysql.postgresql.tree import EXISTS, RTE_SUBQUERY, RTE_VALUES, SELECT, WITH_TIES, Node, walk
 from aurora_mysql.postgresql.write.recheck import split_conjunction
 from aurora_mysql.postgresql.write.with_clause import WithClause, list_references
@@ -248,6 +250,22 @@ class QueryUse:
             return [row[0] for row in rows]
         async with aclosing(await Query(statement, probe).fetch(session, params)) as batches:
             return [row[0] async for batch in batches for row in batch]
+
+
+def refuse_unread_sources(statement: Statement, builtins: Builtins) -> None:
+    """PostgreSQL evaluates neither FROM nor WHERE of a query that has one group and no aggregate. The executors do."""
+    nodes = list(walk(statement.tree))
+    for query in nodes:
+        if not (query.get("havingQual") or query.get("groupingSets")) or query["hasAggs"] or query["groupClause"]:
+            continue
+        sources, names = [query["rtable"], query["jointree"]], set[str]()
+        while found := {one["ctename"] for one in walk(sources) if "ctelevelsup" in one} - names:
+            names |= found
+            read = [one["ctequery"] for one in nodes if one.get("ctequery") and one["ctename"] in found]
+            sources += [one for one in read if one["commandType"] == SELECT]  # A write runs in any case.
+        if has_counted_calls(sources, builtins) and may_have_effects(sources, builtins, statement.schema.catalog):
+            feature = "a function with effects in FROM or WHERE of a query that has one group and no aggregate"
+            raise unsupported(feature, "PostgreSQL doesn't call it. Remove it, or add an aggregate such as count(*).")
 
 
 def _move_up(item: object, depth: int, levels: int) -> None:

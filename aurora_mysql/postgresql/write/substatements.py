@@ -23,6 +23,7 @@ from aurora_mysql.postgresql.lexer import Token, quote_name
 from aurora_mysql.postgresql.messages import TEXT
 from aurora_mysql.postgresql.mirror.builtins import Builtins, load_builtins
 from aurora_mysql.postgresql.mirror.connection import Parameters
+from aurora_mysql.postgresql.query.late_calls import calls_code_per_row
 from aurora_mysql.postgresql.query.privileges import collect_privileges
 from aurora_mysql.postgresql.rows.deferred import deliver, refuse_pause
 from aurora_mysql.postgresql.rows.results import decode_texts, open_batches, read_all
@@ -35,7 +36,12 @@ from aurora_mysql.postgresql.statement import (
     change_write_context,
     get_demand,
 )
-from aurora_mysql.postgresql.translate.call_counts import has_counted_calls, has_effects, reads_all_input
+from aurora_mysql.postgresql.translate.call_counts import (
+    has_counted_calls,
+    has_effects,
+    list_functions,
+    reads_all_input,
+)
 from aurora_mysql.postgresql.tree import DELETE, INSERT, MERGE, SELECT, UPDATE, Node, walk
 from aurora_mysql.postgresql.write.events import Event, EventRun, postpone_triggers, use_table
 from aurora_mysql.postgresql.write.execution import check_write, run_write
@@ -170,6 +176,8 @@ class SubstatementPlan:
             effect_count = session.effect_count
             rows = await self._run_part(session, part, rest, params, 0)
             is_ahead = session.effect_count > effect_count and len(rows) > 1
+            assert part.tree is not None
+            is_ahead = is_ahead and (calls_code_per_row(part.tree, builtins) or _has_own_effects(part.tree, builtins))
             yield rows, is_ahead and not reads_all_input(self.statement.tree)
             return
         use = QueryUse(rest, builtins, self.readers, self.pending)
@@ -375,6 +383,11 @@ def _has_effects(tree: Node, builtins: Builtins) -> bool:
     nodes = walk([tree["targetList"], [entry.get("functions") for entry in tree["rtable"] or ()]])
     functions = filter(None, (builtins.functions.get(node.get("funcid", 0)) for node in nodes))
     return any(has_effects(one) or (one.is_volatile and one.may_use_tables) for one in functions)
+
+
+def _has_own_effects(tree: Node, builtins: Builtins) -> bool:
+    """Return True if a query calls a built-in function with effects."""
+    return any(map(has_effects, list_functions(tree, builtins)))
 
 
 def _has_source_effects(tree: Node, builtins: Builtins) -> bool:
