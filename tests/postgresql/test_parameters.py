@@ -87,6 +87,7 @@ def apply(endpoint, reference):
             ask_process(cluster.data_dir, instance["id"], "reload_settings", 30)
         with reference.connect("postgres", options="-c statement_timeout=0 -c idle_session_timeout=0") as oracle:
             oracle.execute("ALTER SYSTEM RESET ALL")
+            oracle.execute("ALTER SYSTEM SET log_connections = off")  # from version 18 on, the default is an empty list
             for name, value in values.items():
                 oracle.execute(f"ALTER SYSTEM SET {name} = {value if name == 'search_path' else repr(str(value))}")
             loaded = "SELECT pg_conf_load_time()"
