@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Sequence
 
 from aurora_mysql.postgresql import messages
 from aurora_mysql.postgresql.code.clock_keywords import pin_clock
+from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.mirror.builtins import load_builtins
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection, Parameters, Response, encode_portal
 from aurora_mysql.postgresql.statement import Outcome, RowBatch, Session, Statement, get_demand
@@ -39,7 +40,11 @@ async def relay(
         while not response.tag:
             yield (batch := _join_rows(response))
             max_rows = min(_MAX_BATCH_ROWS, 1 + _BATCH_BYTES * batch.row_count // len(batch.data))
+            effect_count = session.effect_count
             response = await fetch(b"", max_rows)
+            if first_rows and session.effect_count > effect_count:
+                feature = "calling a function with effects for the later rows of this FOR loop or cursor"
+                raise unsupported(feature, "Call it in the loop's body, or after FETCH.")
         yield _join_rows(response)
 
     async def close_portal() -> None:
@@ -59,7 +64,8 @@ async def relay(
         await mirror.request(portal)
         demand.is_deferred = True
         return Outcome("SELECT", ClosingStream(stream_on_demand(), close_portal))
-    first = await fetch(portal, demand.max_rows or _FIRST_BATCH_ROWS)
+    first_rows = demand.first_rows if demand.first_rows and await _has_counted_calls(mirror, statement) else 0
+    first = await fetch(portal, demand.max_rows or first_rows or _FIRST_BATCH_ROWS)
     tag = "SELECT" if statement.tree is not None else first.tag or statement.keyword
     if not first.tag and not demand.max_rows:
         return Outcome(tag, ClosingStream(stream(first), close_portal))
