@@ -159,7 +159,7 @@ def test_function_takes_no_lock_for_a_row_that_limit_leaves_unread(pg):
         ("FOR x IN EXECUTE '{}' USING abs(0)", "LOOP EXIT; END LOOP", False, 1),
         ("FOR x IN EXECUTE '{}' USING abs(0)", "LOOP EXIT; END LOOP", True, 10),
         ("CREATE DOMAIN d AS int; FOR x IN {}", "LOOP EXIT; END LOOP; DROP DOMAIN d", False, 1),
-        ("OPEN c FOR EXECUTE '{}' USING abs(0);", "FETCH c INTO x", True, 1),
+        ("OPEN c FOR EXECUTE '{}' USING abs(0);", "FETCH c INTO x", True, 0),
     ],
 )
 def test_code_refuses_effects_for_rows_that_it_cannot_compute_on_demand(pg, oracle, start, rest, is_atomic, first_rows):
@@ -174,7 +174,7 @@ def test_code_refuses_effects_for_rows_that_it_cannot_compute_on_demand(pg, orac
             "CREATE FUNCTION put(int) RETURNS int LANGUAGE sql AS 'INSERT INTO log VALUES ($1) RETURNING n';"
             "CREATE FUNCTION peek() RETURNS int8 LANGUAGE sql AS 'SELECT count(*) FROM log'"
         )
-        for arguments in (("put(g)", first_rows), ("put(g)", 11, "ORDER BY 1"), ("peek()", 11)):
+        for arguments in (("put(g)", first_rows), ("put(g)", 11 if first_rows else 0, "ORDER BY 1"), ("peek()", 11)):
             connection.execute(write_block(*arguments))
     for _ in range(WARM_EXECUTIONS):
         assert run_statement(pg, write_block("put(g)", first_rows + 1)) == "0A000"

@@ -226,8 +226,10 @@ async def _run_statement(
         is_checked = options.use == "first" and not options.is_dynamic and _find_row_check(session) is not None
         options = options._replace(max_rows=2) if is_checked else options
         demand = Demand(statement.sql, options.max_rows, is_stepwise=options.use in ("loop", "cursor"))
-        if demand.is_stepwise:
-            demand.first_rows = LOOP_ROWS[0] if options.use == "loop" and _reads_ahead(session, options) else 1
+        if options.use == "loop":
+            demand.first_rows = LOOP_ROWS[0] if _reads_ahead(session, options) else 1
+        elif options.use == "cursor":
+            demand.first_rows = 0
         with change_write_context(session, demand=demand):
             outcome = await session.run_in_code(entry, params)
         if demand.is_deferred:

@@ -42,10 +42,13 @@ async def relay(
             max_rows = min(_MAX_BATCH_ROWS, 1 + _BATCH_BYTES * batch.row_count // len(batch.data))
             effect_count = session.effect_count
             response = await fetch(b"", max_rows)
-            if first_rows and session.effect_count > effect_count:
-                feature = "calling a function with effects for the later rows of this FOR loop or cursor"
-                raise unsupported(feature, "Call it in the loop's body, or after FETCH.")
+            check_no_effects(effect_count)
         yield _join_rows(response)
+
+    def check_no_effects(earlier_count: int) -> None:
+        if first_rows is not None and session.effect_count > earlier_count:
+            feature = "calling a function with effects for rows that this FOR loop or cursor has not read yet"
+            raise unsupported(feature, "Call it in the loop's body, or after FETCH.")
 
     async def close_portal() -> None:
         await mirror.close_portal(name)
@@ -64,8 +67,11 @@ async def relay(
         await mirror.request(portal)
         demand.is_deferred = True
         return Outcome("SELECT", ClosingStream(stream_on_demand(), close_portal))
-    first_rows = demand.first_rows if demand.first_rows and await _has_counted_calls(mirror, statement) else 0
+    is_checked = demand.first_rows is not None and await _has_counted_calls(mirror, statement)
+    first_rows, earlier_count = demand.first_rows if is_checked else None, session.effect_count
     first = await fetch(portal, demand.max_rows or first_rows or _FIRST_BATCH_ROWS)
+    if first_rows == 0:
+        check_no_effects(earlier_count)
     tag = "SELECT" if statement.tree is not None else first.tag or statement.keyword
     if not first.tag and not demand.max_rows:
         return Outcome(tag, ClosingStream(stream(first), close_portal))
