@@ -246,7 +246,7 @@ class Installer:
     def visible_lsn(self) -> Lsn: ...
     def install(self, lsn: Lsn, epoch: int, content: object) -> Lsn:
         """Queue a durable payload, or an object for :meth:`take_waiting`. Return the visible LSN."""
-    def add_target(self, id: int, table: Table, max_rows: int, max_bytes: int, min_bulk_rows: int) -> None:
+    def add_target(self, id: int, table: Table, max_rows: int, max_bytes: int) -> None:
         """Let the core write a table's later commits to `table`. The installer must be paused and collected."""
     def remove_target(self, id: int) -> None: ...
     def set_backlogged(self, is_backlogged: bool) -> None:
@@ -893,21 +893,25 @@ class Session:
 class Store:
     """Keeps tables in `file`, which is empty or has a saved state. Any thread may call the methods of these classes.
 
-    A store that was opened from a saved state needs `read_saved`, `open_table` and `finish_opening` before any write.
+    A store that was opened from a saved state needs `read_saved` before any write.
     """
 
     memtable_bytes: int
     cache_bytes: int
     file_bytes: int
-    pages_read: int
-    unmerged_partitions: int
+    #: The part of the file that is in use, and the part of that which only the saved state uses.
+    used_bytes: int
+    unfreed_bytes: int
+    written_bytes: int
+    blocks_read: int
+    #: The runs that merges will take up, unless further writes follow.
+    unmerged_runs: int
+    merge_steps: int
 
     def __init__(self, file: IO[bytes], secret: bytes, cache_bytes: int, limit_bytes: int) -> None: ...
     def read_saved(self) -> tuple[str, list[SavedTable]]:
         """Return the volume and the tables of the last save."""
     def open_table(self, saved: SavedTable, schema: _Schema) -> Table: ...
-    def finish_opening(self) -> None:
-        """Delete all saved tables that were not opened."""
     def create_table(self, schema: _Schema) -> Table: ...
     def get_position(self) -> tuple[Lsn, int]:
         """Return the LSN and the time of the newest commit that the store may have rows of."""
@@ -921,13 +925,13 @@ class Store:
     def disk_waits(self) -> int:
         """The number of reads of pages that the kernel had not cached."""
     def hurry(self) -> None:
-        """Let a running save use the disk's full speed. All other writes to the file wait for it."""
+        """Let a running save use the disk's full speed."""
     def close(self) -> None:
-        """Wait for the running write, and refuse later ones."""
+        """Wait for the running save, and refuse later writes."""
     def flush(self, horizon_lsn: Lsn, moves_all: bool = False) -> int:
         """Move the row versions up to `horizon_lsn`, or all, to the file. Return the number of bytes freed."""
     def merge(self, quiet_s: float) -> bool:
-        """Move about 4 MiB between partitions. Return False if no merge is due."""
+        """Merge about 4 MiB of runs. Return False if no merge can run. A `quiet_s` of 0 makes every table quiet."""
     def set_file_limit(self, limit_bytes: int) -> None: ...
 
 @final
@@ -966,8 +970,6 @@ class Table:
         `columns` and `indexes` have the old position of each column and the old number of each secondary index, or None
         for a new one. `added` is one row with the values of the new columns. A new index needs a build.
         """
-    def expect_bulk_rows(self, rows: int) -> None:
-        """Announce the rows of a bulk write, for which the table's trees may get partitions."""
     def collect(
         self, records: Records, deleted: Iterable[_Row], rows: Iterable[_Row], batches: Sequence[_Batch]
     ) -> None: ...

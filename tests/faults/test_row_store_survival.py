@@ -24,7 +24,8 @@ def cluster(tmp_path):
         started.query("CREATE DATABASE d")
         started.query("CREATE TABLE d.n SELECT 0 AS n" + "".join(f" UNION SELECT {n}" for n in range(1, 200)))
         started.query("CREATE TABLE d.t (id INT PRIMARY KEY, k INT, s VARCHAR(200), KEY (k))")
-        started.query("INSERT INTO d.t SELECT a.n * 200 + b.n, b.n, REPEAT('x', 100) FROM d.n a, d.n b")
+        text = "SHA2(a.n * 200 + b.n, 512)"  # the file is compressed
+        started.query(f"INSERT INTO d.t SELECT a.n * 200 + b.n, b.n, {text} FROM d.n a, d.n b")
         for key in range(300):
             started.query(f"SELECT * FROM d.t WHERE id = {key}")
         wait_until_stored(started)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable, Generator
-from contextlib import closing, nullcontext
+from contextlib import closing
 
 import duckdb
 import pyarrow as pa
@@ -96,9 +96,7 @@ class TableLoader:
         async with self._workers.small_jobs if policy.is_small else self._workers.large_jobs:
             while (store := self._file.store) is None:
                 await self._workers.run(self._file.create)
-            if policy.is_small:
-                store.hurry()  # statements wait for this load, which may wait for a save
-            else:
+            if not policy.is_small:
                 self._file.unsaved_table_id = table.id
             store.advance(*self._file.position)
             native = store.create_table(stored.layout.schema)
@@ -111,8 +109,7 @@ class TableLoader:
                     copy.add_change(lsn, change, horizon_lsn, rows)
             stored.refresh()
             await self._apply_queue.wait(max(stored.bulk_lsn, self._apply_queue.applied_lsn), [table])
-            with nullcontext() if policy.is_small else self._file.favouring_fill():
-                await self._fill(stored, store, native)
+            await self._fill(stored, store, native)
             self._file.schedule_flush()
             copy.complete(self._get_changed_lsn(table.id))
             policy.record_load(stored.hits)

@@ -1,11 +1,6 @@
-"""Merges the partitions that bulk writes have added to the store's trees (`core/native/src/store/partitions.rs`).
-
-The same steps free the pages of large dropped trees.
-"""
+"""Runs the merges of the store's runs (`core/native/src/runs/policy.rs`) that the flushes have left."""
 
 from __future__ import annotations
-
-import asyncio
 
 from aurora_mysql.core._native import Store, StoreError
 from aurora_mysql.engine.rowstore.saved_state import Saver
@@ -14,12 +9,11 @@ from aurora_mysql.engine.rowstore.workers import Workers
 from aurora_mysql.util.timers import sleep_aligned
 
 _CHECK_INTERVAL_S = 1.0
-#: A table's partitions are all merged once it has had no bulk write for this much longer than usual.
-_QUIET_S = 5.0
-#: The pages of the saved state can't be reused, so a merge saves each time that it has moved 1/N of the file.
-_SAVE_DIVISOR = 24
-_MIN_UNSAVED_STEPS = 8
-_STEP_BYTES = 4 << 20
+#: A table counts as quiet once it has had no flush for this long, which exceeds the pause between two regular ones.
+_QUIET_S = 8.0
+#: The files of the saved state keep their space, so the store is saved when merges have replaced 1/N of it.
+#: A small store counts with the second number, or with its limit if that is lower.
+_SAVE_DIVISOR, _MIN_STORE_BYTES = 16, 512 << 20
 
 
 async def merge_regularly(file: StoreFile, workers: Workers, saver: Saver) -> None:
@@ -28,24 +22,19 @@ async def merge_regularly(file: StoreFile, workers: Workers, saver: Saver) -> No
         return store.merge(_QUIET_S)
 
     async def try_step() -> bool:
-        if (store := file.store) is None or not store.unmerged_partitions or not saver.can_save:
+        if (store := file.store) is None or not saver.can_save:
             return False
         try:
-            return await workers.run(run_step, store)
+            has_merged = await workers.run(run_step, store)
         except (StoreError, OSError) as error:
             file.on_failure(store, error)
             return False
+        if _SAVE_DIVISOR * store.unfreed_bytes > max(store.used_bytes, min(_MIN_STORE_BYTES, file.limit_bytes)):
+            await saver.save(timeout_s=0)
+        return has_merged
 
     while True:
-        # A full pause follows each merge. Only the idle checks share their wake-ups with other timers.
-        await asyncio.sleep(_CHECK_INTERVAL_S)
-        while file.store is None or not file.store.unmerged_partitions:
-            await sleep_aligned(_CHECK_INTERVAL_S)
-        steps = 0
-        while await try_step():
-            steps += 1
-            if steps >= max(file.size_bytes // _SAVE_DIVISOR // _STEP_BYTES, _MIN_UNSAVED_STEPS):
-                await saver.save(timeout_s=0, force=True)
-                steps = 0
-        if steps:
-            await saver.save(timeout_s=0, force=True)
+        await sleep_aligned(_CHECK_INTERVAL_S)
+        is_due = file.unmerged_runs > 0
+        while is_due:
+            is_due = await try_step()

@@ -98,7 +98,7 @@ class RowStore:
         self._sizes: Counter[str] = Counter()
         #: The copies for whose backlog large commits must wait, and perhaps small ones.
         self._overloaded: set[TableCopy] = set()
-        self._save_schedule = SaveSchedule(self.file, self.warming.has_built)
+        self._save_schedule = SaveSchedule(self.warming.has_built)
         self.misses = 0
         self._earlier_hits = 0
 

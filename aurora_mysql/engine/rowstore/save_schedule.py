@@ -5,10 +5,8 @@ from __future__ import annotations
 import asyncio
 from contextlib import suppress
 
-from aurora_mysql.engine.rowstore.store_file import StoreFile
-
 #: The store is saved after this long, and earlier after this many changed rows, which a crash would have to replay.
-#: More saves would write the same pages to the disk more often.
+#: More saves would write more of the runs that are soon merged to the disk.
 SAVE_INTERVAL_S, _SAVE_ROWS = 30.0, 50_000
 _CHECKS_PER_INTERVAL = 3
 
@@ -16,8 +14,8 @@ _CHECKS_PER_INTERVAL = 3
 class SaveSchedule:
     """Belongs to the event loop. Setting `has_built` makes a save due at once."""
 
-    def __init__(self, file: StoreFile, has_built: asyncio.Event) -> None:
-        self._file, self._has_built = file, has_built
+    def __init__(self, has_built: asyncio.Event) -> None:
+        self._has_built = has_built
         self.unsaved_rows = 0
 
     async def wait_until_due(self) -> None:
@@ -27,7 +25,5 @@ class SaveSchedule:
                     await self._has_built.wait()
             if self.unsaved_rows >= _SAVE_ROWS or self._has_built.is_set():
                 break
-        if not self._has_built.is_set():
-            await self._file.wait_for_fill()
         self.unsaved_rows = 0
         self._has_built.clear()

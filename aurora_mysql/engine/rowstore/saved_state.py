@@ -64,7 +64,6 @@ def open_saved_state(file: StoreFile, path: Path, volume_ids: Collection[str]) -
         tables = [table for one in saved if (table := _open_table(store, one)) is not None]
     except UnstorableError as error:
         raise StoreError(f"this release can't store its tables: {error}") from None
-    store.finish_opening()
     return SavedState(store, *store.get_position(), tables)
 
 
@@ -136,14 +135,9 @@ class Saver:
     def can_save(self) -> bool:
         return not self.is_held and self._list_copies() is not None
 
-    async def save(self, timeout_s: float, *, force: bool = False) -> None:
-        """Save the store if it has changed, unless it is held, or schema changes prevent that for `timeout_s`.
-
-        With `force`, and during a large load or build, it counts as changed even without a commit.
-        """
+    async def save(self, timeout_s: float) -> None:
+        """Save the store if it has changed, unless it is held, or schema changes prevent that for `timeout_s`."""
         async with self._lock:
-            if force or self._file.has_fill:  # redb keeps a list of the unsaved pages in memory
-                self._saved = None
             if not self.is_held:
                 # Without recent commits, no sync of the redo would have to wait for the disk.
                 position, self._last_position = self._last_position, self._file.position
@@ -182,7 +176,7 @@ class Saver:
     async def hold(self, newest: tuple[Lsn, int] | None = None) -> AsyncIterator[Lease]:
         """Save the store, and keep that state in the file. Raises StorageError, StoreError or OSError.
 
-        Flushes continue, because redb overwrites no page of the last saved state. Concurrent leases share one state.
+        Flushes continue, because they overwrite no page of the last saved state. Concurrent leases share one state.
         If the store has passed the LSN or the time in `newest`, its last saved state is kept, unless that has too.
         """
         if self._file.store is not None:
@@ -229,7 +223,8 @@ class Saver:
 
     def _summarize(self) -> object:
         copies, lsn = self._list_copies() or ([], None)
-        return lsn, [(id(copy.native), copy.waiting_lsn, copy.native.has_unbuilt_indexes) for copy in copies]
+        tables = [(id(copy.native), copy.waiting_lsn, copy.native.has_unbuilt_indexes) for copy in copies]
+        return lsn, tables, self._file.store and self._file.store.merge_steps
 
     async def _try_save(self, store: Store, *, spares_disk: bool) -> bool:
         if (listed := self._list_copies()) is None:

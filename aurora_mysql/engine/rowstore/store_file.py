@@ -9,9 +9,8 @@ import shutil
 import sys
 import tempfile
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from concurrent.futures import Executor
-from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import IO
 
@@ -37,8 +36,6 @@ _MIN_MEMORY_BYTES = 1 << 20
 #: A larger flush costs less per row, but scans must skip the deleted rows that wait for it.
 _MAX_FLUSH_BYTES = 32 << 20
 _FLUSH_INTERVAL_S = 5.0
-#: A large load or index build postpones regular flushes and saves by up to these times.
-_FILL_FLUSH_DELAY_S, _FILL_SAVE_DELAY_S = 25.0, 120.0
 #: The memtables may reach this many times the size that starts a flush, and at least this size.
 _OVERLOAD_FACTOR, _MIN_OVERLOAD_BYTES = 4, 64 << 20
 
@@ -105,8 +102,6 @@ class StoreFile:
         self._flushing: asyncio.Future[None] | None = None
         self._needs_flush = False
         self._earlier_reads = 0
-        self._has_no_fill = asyncio.Event()
-        self._has_no_fill.set()
 
     @property
     def size_bytes(self) -> int:
@@ -118,12 +113,12 @@ class StoreFile:
         return 0 if store is None else store.cache_bytes + store.memtable_bytes + store.file_bytes - self.size_bytes
 
     @property
-    def unmerged_partitions(self) -> int:
-        return 0 if self.store is None else self.store.unmerged_partitions
+    def unmerged_runs(self) -> int:
+        return 0 if self.store is None else self.store.unmerged_runs
 
     @property
     def reads(self) -> int:
-        return self._earlier_reads + (0 if self.store is None else self.store.pages_read)
+        return self._earlier_reads + (0 if self.store is None else self.store.blocks_read)
 
     @property
     def pressure(self) -> float:
@@ -134,21 +129,6 @@ class StoreFile:
         if self._flushing is not None:
             await asyncio.wait((self._flushing,))
 
-    @contextmanager
-    def favouring_fill(self) -> Iterator[None]:
-        """Flush and save rarely during a large load or build, which can write only one part between two of those."""
-        self._has_no_fill.clear()
-        try:
-            yield
-        finally:
-            self._has_no_fill.set()
-            self._cancel_timer()
-            self.schedule_flush()
-
-    @property
-    def has_fill(self) -> bool:
-        return not self._has_no_fill.is_set()
-
     def finish_fill(self, store: Store, filler: Filler, pause: Callable[[], None] | None = None) -> None:
         """Write a load's or a build's sorted entries to the file. Call this on a worker thread."""
 
@@ -158,12 +138,6 @@ class StoreFile:
                 pause()
 
         filler.finish(after_part)
-
-    async def wait_for_fill(self) -> None:
-        """Wait until a regular save may begin."""
-        with suppress(TimeoutError):
-            async with asyncio.timeout(_FILL_SAVE_DELAY_S):
-                await self._has_no_fill.wait()
 
     @property
     def is_durable(self) -> bool:
@@ -302,14 +276,11 @@ class StoreFile:
             return True
         if self._flushing is not None:
             self._needs_flush = True
-            if store.memtable_bytes >= self.overload_bytes // 4:
-                store.hurry()  # the flush may be waiting for a save
             return store.memtable_bytes < self.overload_bytes
         if store.memtable_bytes >= self.flush_bytes:
             self._start_flush(store)
         elif self._timer is None:
-            delay_s = _FLUSH_INTERVAL_S + (_FILL_FLUSH_DELAY_S if self.has_fill else 0)
-            self._timer = asyncio.get_running_loop().call_later(delay_s, self._start_flush, store)
+            self._timer = asyncio.get_running_loop().call_later(_FLUSH_INTERVAL_S, self._start_flush, store)
         return True
 
     def _start_flush(self, store: Store) -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import sys
 from collections import deque
 from collections.abc import Callable, Coroutine, Generator, Iterable, Iterator
 from itertools import groupby, takewhile
@@ -34,8 +33,8 @@ log = logging.getLogger(__name__)
 
 #: A commit of up to this many rows is applied before it is visible. A worker thread applies larger ones in parts.
 MAX_INLINE_ROWS = 2000
-#: A commit with this many rows of a table counts as a bulk write. With the second number, it bypasses the memtable.
-_MIN_BULK_ROWS, _MIN_INGESTED_ROWS = 500, 20_000
+#: A commit with this many rows of a table bypasses the memtable.
+_MIN_INGESTED_ROWS = 20_000
 #: Further commits wait once this many rows or bytes of several commits have queued up.
 _MAX_BACKLOG_ROWS = 100_000
 _MAX_BACKLOG_BYTES = 64 << 20
@@ -117,7 +116,7 @@ class TableCopy:
     def make_target(self, installer: Installer, table_id: int) -> None:
         """Let the core apply the changes that :meth:`add_change` would not queue."""
         layout = self.layout
-        installer.add_target(table_id, self.native, MAX_INLINE_ROWS, layout.max_quick_bytes, _get_min_bulk_rows(layout))
+        installer.add_target(table_id, self.native, MAX_INLINE_ROWS, layout.max_quick_bytes)
 
     def _is_quick(self, change: TableChange) -> bool:
         return not is_spilled(change) and not self.layout.has_much_text(change.upserts)
@@ -230,7 +229,6 @@ class TableCopy:
             for number, part in enumerate(_split_changes(changes, MAX_INLINE_ROWS)):
                 _apply_change(self.native, self.layout, lsn, part, self._file.get_horizon_lsn())
                 if self._file.is_full(self.store):
-                    self.store.hurry()
                     self._file.flush(self.store, self._file.get_horizon_lsn())
                     yield True
                 elif number:
@@ -238,12 +236,10 @@ class TableCopy:
 
     def _ingest(self, lsn: Lsn, changes: list[TableChange]) -> Generator[bool, None, None]:
         native, records, left_rows = self.native, Records(), sum(map(count_rows, changes))
-        native.expect_bulk_rows(left_rows)
         for part in _split_changes(changes, _MIN_INGESTED_ROWS):
             native.collect(records, *_convert_change(self.layout, part))
             left_rows -= count_rows(part)
             if not left_rows or records.size_bytes >= self._file.flush_bytes * 3 // 4:
-                self.store.hurry()
                 self._file.update_limit(self.store)
                 native.ingest(records, lsn, self._file.get_horizon_lsn())
                 yield True
@@ -275,8 +271,7 @@ class TableCopy:
             if self.native.has_unbuilt_indexes:
                 pauses = Pauses(lambda: self._file.position[0], 1)
                 steps = self._build_steps(self.native, self._defined_lsn, pauses.pause)
-                with self._file.favouring_fill():
-                    await self._workers.run_steps(pauses.add_to(steps))
+                await self._workers.run_steps(pauses.add_to(steps))
         self._building = None
 
     def _build_steps(
@@ -309,15 +304,8 @@ def _convert_change(layout: StoreLayout, change: TableChange) -> tuple[Iterable[
     return deleted, layout.derived_values.extend(rows), []
 
 
-def _get_min_bulk_rows(layout: StoreLayout) -> int:
-    # The rounds of ALTER TABLE only repeat the clients' writes, too few to repay partitions and their merges.
-    return sys.maxsize if layout.table.is_rebuild else _MIN_BULK_ROWS
-
-
 def _apply_change(native: Table, layout: StoreLayout, lsn: Lsn, change: TableChange, horizon_lsn: Lsn) -> None:
     deleted, rows, batches = _convert_change(layout, change)
-    if len(change.upserts) >= _get_min_bulk_rows(layout):
-        native.expect_bulk_rows(len(change.upserts))
     native.apply(deleted, rows, lsn, horizon_lsn)
     for batch in batches:
         native.apply_batch(batch, lsn, horizon_lsn)

@@ -188,7 +188,7 @@ class MeasuredCluster(MeasuredServer):
         return {one["id"]: int(one["endpoint"].rpartition(":")[2]) for one in self.cluster.status()["instances"]}
 
     def is_merged(self) -> bool:
-        """Return True if all instances have merged the partitions of the last bulk write."""
+        """Return True if all instances have merged the runs of the last bulk write."""
         sql = "SHOW GLOBAL STATUS LIKE 'Aurora_row_store_unmerged_partitions'"
         return all(self.query(sql, port)[0][1] == "0" for port in self.list_ports().values())
 

@@ -1,6 +1,6 @@
 """Test that the row store still reads a file of its current format as it did when that format was new.
 
-If this fails, raise FORMAT_VERSION in `store/cipher.rs`. Then run this module as a program to write the file again.
+If this fails, raise FORMAT_VERSION in `runs/header.rs`. Then run this module as a program to write the file again.
 """
 
 import datetime as dt

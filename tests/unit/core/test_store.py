@@ -12,6 +12,7 @@ import pytest
 from aurora_mysql.core._native import Store, StoreError, UnstorableError
 from aurora_mysql.engine.rowstore.layout import _copy_buffers
 from tests.support.exhaustive import mark_seeds
+from tests.support.random_text import make_text
 
 KINDS = ["int", "int", "text"]
 SCHEMA = KINDS, 3, [], [[(0, None)], [(1, None)], [(2, None), (1, None)]], []
@@ -139,9 +140,11 @@ def test_commits_may_change_loaded_rows_before_their_index_entries_are_written(f
 @pytest.mark.parametrize("keys", [(1, 3), (4, 4)])
 def test_duplicate_keys_fail_the_load(keys, file):
     _, table = create(file)
-    load(table, [(1, 0, ""), (2, 0, "")])
+    filler = table.begin_load(SCRATCH)
+    load(table, [(1, 0, ""), (2, 0, "")], filler)
+    load(table, [(key, 0, "") for key in keys], filler)
     with pytest.raises(UnstorableError, match="same primary key"):
-        load(table, [(key, 0, "") for key in keys])
+        filler.finish()
 
 
 @pytest.mark.parametrize("key", ["1", 1.0, 10**50, "\udc80", object()], ids=lambda key: type(key).__name__)
@@ -153,7 +156,7 @@ def test_keys_of_another_type_are_declined(key, file):
 
 def test_file_is_encrypted_and_damage_is_detected(file):
     store, table = create(file)
-    load(table, [(key, key, "a secret value") for key in range(2000)])
+    load(table, [(key, key, f"a secret value {make_text(key, 40)}") for key in range(2000)])
     table.finish_load(0)
     content = os.pread(file.fileno(), store.file_bytes, 0)
     assert len(content) > 50_000 and b"secret" not in content
@@ -166,25 +169,27 @@ def test_file_is_encrypted_and_damage_is_detected(file):
 def test_file_stays_within_its_limit(file):
     _, table = create(file, 1 << 20)
     with pytest.raises(StoreError, match="size limit"):
-        load(table, [(key, key, "x" * 1000) for key in range(2000)])
+        load(table, [(key, key, make_text(key, 1000)) for key in range(2000)])
     assert os.fstat(file.fileno()).st_size <= 1 << 20
 
 
 def test_pages_of_replaced_rows_and_dropped_tables_are_reused(file):
     store, kept = create(file, 8 << 20)
+    kept.finish_load(0)
     for lsn in range(1, 60):
-        rows = [(key, lsn, "x" * 100) for key in range(500)]
+        rows = [(key, lsn, make_text(key, 200)) for key in range(500)]
         dropped = store.create_table((KINDS, 3, [], [[(0, None)], [(2, None)]], []))
         load(dropped, rows)
         dropped.drop()
         kept.apply((), rows, lsn, lsn)
         store.flush(lsn)
-    assert store.file_bytes < 4 << 20
+        store.merge(quiet_s=3600)
+    assert store.file_bytes < 1 << 20
 
 
 def test_copies_of_a_file_encrypt_equal_pages_differently(file, tmp_path):
     store, table = create(file)
-    load(table, [(key, key, "x" * 100) for key in range(100)])
+    load(table, [(key, key, make_text(key, 200)) for key in range(100)])
     store.save("volume", [(table, b"")], False)
     saved, written = os.pread(file.fileno(), store.file_bytes, 0), []
     for _ in range(2):
@@ -192,7 +197,7 @@ def test_copies_of_a_file_encrypt_equal_pages_differently(file, tmp_path):
             copy.write(saved)
             store = Store(copy, b"secret", 0, 1 << 30)
             table = store.open_table(store.read_saved()[1][0], SCHEMA)
-            table.apply((), [(key, 0, "y" * 100) for key in range(100)], 1, 1)
+            table.apply((), [(key, 0, make_text(100 + key, 200)) for key in range(100)], 1, 1)
             store.flush(1)
             store.save("volume", [(table, b"")], False)
             written.append(os.pread(copy.fileno(), store.file_bytes, 0))
@@ -252,7 +257,7 @@ def test_an_old_snapshot_cannot_fill_the_file(file):
     store, table = create(file, 8 << 20)
     table.finish_load(0)
     for lsn in range(1, 100):
-        table.apply((), [(key, 0, f"{lsn:01000}") for key in range(50)], lsn, 1)
+        table.apply((), [(key, 0, make_text(50 * lsn + key, 1000)) for key in range(50)], lsn, 1)
         store.flush(1, moves_all=True)
-        assert lsn > 3 or read_all(table, 1, index=2) == [(key, 0, f"{1:01000}") for key in range(50)]
+        assert lsn > 3 or read_all(table, 1, index=2) == [(key, 0, make_text(50 + key, 1000)) for key in range(50)]
     assert read_all(table, 1) is None and len(read_all(table, lsn)) == 50

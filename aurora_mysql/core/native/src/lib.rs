@@ -16,6 +16,7 @@ mod binlog;
 mod context;
 mod inverted;
 mod locks;
+mod runs;
 
 mod store;
 mod wire;

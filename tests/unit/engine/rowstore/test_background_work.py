@@ -9,11 +9,12 @@ from types import SimpleNamespace
 import pytest
 
 from aurora_mysql.core._native import StoreError
-from aurora_mysql.engine.rowstore import load_policy, loader, pauses, save_schedule, store_file
+from aurora_mysql.engine.rowstore import load_policy, loader, pauses, store_file
 from aurora_mysql.engine.transaction import unique_values
 from replicas.prepared_indexes import list_prepared_indexes
 from replicas.warm_up import WarmUp
 from tests.support.engine_world import until
+from tests.support.random_text import make_text
 from tests.support.redo_cluster import TABLE, Node, new_volume
 from tests.support.restartable import with_restartable
 
@@ -27,12 +28,14 @@ def test_a_job_pauses_only_while_clients_commit(monkeypatch, records_per_step, e
     assert slept_s == pytest.approx(expected_s)
 
 
-def test_regular_flushes_and_saves_wait_for_a_large_load(tmp_path, monkeypatch):
+def test_flushes_and_saves_continue_during_a_large_load(tmp_path, monkeypatch):
     monkeypatch.setattr(load_policy, "SMALL_TABLE_ROWS", 0)
     monkeypatch.setattr(store_file, "_FLUSH_INTERVAL_S", 0)
 
     async def work(instance):
         await instance.run("CREATE TABLE t (id INT PRIMARY KEY)", "INSERT INTO t VALUES (1)")
+        await instance.run("CREATE TABLE other (id INT PRIMARY KEY)")
+        await instance.load("other")
         store, reached, resume = instance.engine.row_store, threading.Event(), threading.Event()
         await until(lambda: not store.file.store.memtable_bytes)
         await instance.engine.apply_queue.wait(instance.engine.visible_lsn)
@@ -41,15 +44,14 @@ def test_regular_flushes_and_saves_wait_for_a_large_load(tmp_path, monkeypatch):
         instance.get_stored().unload()
         loading = asyncio.create_task(instance.load())
         await until(reached.is_set)
-        monkeypatch.setattr(save_schedule, "SAVE_INTERVAL_S", 0)
-        due = asyncio.create_task(save_schedule.SaveSchedule(store.file, asyncio.Event()).wait_until_due())
         for number in range(2, 10):
             await instance.run(f"INSERT INTO t VALUES ({number})")
             await instance.engine.apply_queue.wait(instance.engine.visible_lsn)
-        assert store.file.store.memtable_bytes and not due.done()
-        resume.set()
-        await asyncio.gather(loading, due)
         await until(lambda: not store.file.store.memtable_bytes)
+        await instance.save()
+        assert store.file.saved_position == store.file.position and not loading.done()
+        resume.set()
+        await loading
         await instance.assert_stored()
 
     with_restartable(tmp_path, work)
@@ -108,9 +110,9 @@ def test_a_new_writer_checks_a_large_tables_counter_without_a_scan(tmp_path, mon
 @pytest.mark.parametrize("is_disk_full", [False, True])
 def test_a_load_follows_the_free_space_while_it_writes(tmp_path, monkeypatch, caplog, is_disk_full):
     async def work(instance):
-        await instance.run("CREATE TABLE t (id CHAR(32) PRIMARY KEY, s TEXT)")
+        await instance.run("CREATE TABLE t (id CHAR(32) PRIMARY KEY, s BLOB)")
         for first in range(4):  # one commit would give DuckDB its rows in key order
-            rows = ",".join(f"(MD5({n}), REPEAT('x', 60000))" for n in range(first, 400, 4))
+            rows = ",".join(f"(MD5({n}), x'{make_text(n, 120_000)}')" for n in range(first, 400, 4))
             await instance.run(f"INSERT INTO t VALUES {rows}")
             await instance.engine.checkpoint()
         await instance.engine.close()
@@ -129,17 +131,3 @@ def test_a_load_follows_the_free_space_while_it_writes(tmp_path, monkeypatch, ca
         assert ("the disk is nearly full" in caplog.text) == is_disk_full
 
     with_restartable(tmp_path, work, row_store_bytes=4 << 20)
-
-
-def test_a_large_load_is_saved_without_commits(tmp_path):
-    async def work(instance):
-        await instance.run("CREATE TABLE t (id INT PRIMARY KEY)", "INSERT INTO t VALUES (1)")
-        await instance.load()
-        await instance.save()
-        file = instance.engine.row_store.file
-        headers = file.path.read_bytes()[:8192]
-        with file.favouring_fill():
-            await instance.save()
-        assert file.path.read_bytes()[:8192] != headers
-
-    with_restartable(tmp_path, work)

@@ -21,6 +21,7 @@ from aurora_mysql.engine.transaction.row_reads import read_row
 from aurora_mysql.errors import MySQLError
 from tests.support.engine_world import ITEMS, find_by_code, insert, until, with_world
 from tests.support.query_session import QuerySession, flush_constantly, rows_of, slow_queries
+from tests.support.random_text import make_text
 from tests.support.schema_session import with_session
 
 VALUES = {
@@ -155,7 +156,7 @@ def test_commits_continue_while_a_flush_is_stuck(tmp_path):
 def test_full_file_leaves_the_table_to_duckdb(tmp_path, caplog):
     async def work(w):
         stored = await load(w.engine)
-        await w.put(ITEMS, *[(key, f"{key:01000}", 0) for key in range(1000)])
+        await w.put(ITEMS, *[(key, make_text(key, 1000), 0) for key in range(1000)])
         await until(lambda: stored.copy is None, "the failed flush")
         assert (await get(w, 999))[0] == 999
         assert "size limit" in caplog.text and w.engine.row_store.file.size_bytes == 0
@@ -175,7 +176,7 @@ def test_file_is_released_when_the_disk_is_nearly_full(tmp_path, monkeypatch, re
         return any(link.resolve().match(f"{tmp_path}/writer/* (deleted)") for link in Path("/proc/self/fd").iterdir())
 
     async def work(w):
-        await w.put(ITEMS, (1, "a", 0), *[(key, f"{key:01000}", 0) for key in range(2, 1000)])
+        await w.put(ITEMS, (1, "a", 0), *[(key, make_text(key, 1000), 0) for key in range(2, 1000)])
         await load(w.engine)
         assert has_file()
         usage[0] = usage[0]._replace(free=0)

@@ -9,6 +9,7 @@ import pytest
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rowstore import load_policy, loader, unfit_tables
 from tests.support.engine_world import until
+from tests.support.random_text import make_text
 from tests.support.restartable import with_restartable
 
 MIB = 1 << 20
@@ -25,11 +26,12 @@ def small_limits(monkeypatch):
 
 
 async def create_unloaded(instance, name, rows):
-    """Create a large table of rows of 1 KB, which only DuckDB has."""
-    await instance.run(f"CREATE TABLE {name} (id INT PRIMARY KEY, s TEXT)")
+    """Create a large table of incompressible rows of 1 KB, which only DuckDB has."""
+    await instance.run(f"CREATE TABLE {name} (id INT PRIMARY KEY, s BLOB)")
     stored = instance.get_stored(name)
     stored.policy.is_unfit = True
-    await instance.run(f"INSERT INTO {name} VALUES " + ", ".join(f"({n}, REPEAT('x', 900))" for n in range(rows)))
+    values = (f"({n}, x'{make_text(n, 1800)}')" for n in range(rows))
+    await instance.run(f"INSERT INTO {name} VALUES {', '.join(values)}")
     await instance.engine.checkpoint()
     stored.policy.is_unfit = False
     return stored
@@ -90,10 +92,10 @@ def test_a_table_that_shrinks_during_its_load_is_tried_again(tmp_path):
 def test_a_table_that_fits_only_alone_stays_out_until_a_setting_changes(tmp_path, caplog):
     async def work(instance):
         store = instance.engine.row_store
-        first = await create_unloaded(instance, "first", 2400)
+        first = await create_unloaded(instance, "first", 2600)
         assert await store.require(first)
         await instance.save()
-        await store.require(await create_unloaded(instance, "t", 2000))
+        await store.require(await create_unloaded(instance, "t", 2400))
         await instance.save()
         await wait_for_reviews(instance)
         assert await store.require(first)

@@ -12,7 +12,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use mimalloc::MiMalloc;
 
-/// redb keeps a page in an `Arc<[u8]>`, after two counters. The page's size is a power of two.
+/// The cache keeps a block in an `Arc<[u8]>`, after two counters. The buffer's size is a power of two.
 const ARC_BYTES: usize = 2 * size_of::<usize>();
 const MIN_PAGE_BYTES: usize = 4096;
 /// mimalloc shares larger allocations among all threads by itself, including the slabs.

@@ -30,15 +30,6 @@ impl BloomFilter {
         Self((0..=keys / KEYS_PER_BLOCK).map(|_| Block::default()).collect())
     }
 
-    pub fn compute_bytes(keys: usize) -> usize {
-        keys / KEYS_PER_BLOCK * size_of::<Block>()
-    }
-
-    /// Returns the number of keys beyond which false positives become frequent.
-    pub fn capacity(&self) -> usize {
-        self.0.len() * KEYS_PER_BLOCK
-    }
-
     pub fn insert(&self, key: KeyHash) {
         self.list_bits(key).for_each(|(word, bit)| word.store(word.load(Relaxed) | bit, Relaxed));
     }

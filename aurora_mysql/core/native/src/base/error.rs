@@ -2,18 +2,22 @@
 
 #[derive(Debug)]
 pub enum Error {
-    /// The store's file is full, damaged or unreadable. The whole store must be replaced.
+    /// The store's file is damaged or unreadable. The whole store must be replaced.
     Storage(String),
+    /// The store's file has reached its size limit.
+    Full,
+    /// A read at an old LSN has passed too many keys that it doesn't see.
+    TooManyVersions,
     /// The store can't hold one table's rows. Other tables are unaffected.
     Unstorable(&'static str),
-    /// A read would have had to wait for the disk (see `store/page_waits.rs`).
+    /// A read would have had to wait for the disk (see `runs/page_waits.rs`).
     Uncached,
 }
 
 pub type Result<T> = std::result::Result<T, Error>;
 
-impl<E: Into<redb::Error>> From<E> for Error {
-    fn from(error: E) -> Self {
-        Self::Storage(error.into().to_string())
+impl From<std::io::Error> for Error {
+    fn from(error: std::io::Error) -> Self {
+        Self::Storage(error.to_string())
     }
 }

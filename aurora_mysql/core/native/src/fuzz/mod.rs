@@ -1,9 +1,10 @@
-//! Feeds mutated samples to the parsers of clients' bytes. `cargo test` makes a short run with a fixed seed.
+//! Feeds mutated samples to the parsers of clients' bytes and of stored files. `cargo test` makes a short run with a fixed seed.
 //!
 //! For a longer one, AURORA_MYSQL_FUZZ_SCALE multiplies the number of inputs, and AURORA_MYSQL_FUZZ_SEED changes them.
 
 mod packets;
 mod postgresql;
+mod runs;
 mod text_rows;
 mod values;
 

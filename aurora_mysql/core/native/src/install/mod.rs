@@ -66,15 +66,15 @@ impl State {
             content => return Err(Record { lsn, epoch, content }),
         };
         let targeted = body.changes.iter().filter_map(|change| Some((self.targets.get(&change.table)?, change)));
-        let encoded = targeted.map(|(target, change)| Some((target, change, target.encode(change, body.rows)?)));
+        let encoded = targeted.map(|(target, change)| Some((target, target.encode(change, body.rows)?)));
         let Some(encoded) = encoded.collect::<Option<Vec<_>>>() else {
             return Err(Record { lsn, epoch, content: Content::Rows(body) });
         };
         let horizon_lsn = shared.latch().find_horizon_lsn();
-        for (target, change, writes) in encoded {
+        for (target, writes) in encoded {
             // A save that has these rows must name their commit.
             target.store.advance(lsn.0, body.commit_time_us.cast_unsigned());
-            target.apply(change, writes, lsn, horizon_lsn);
+            target.apply(writes, lsn, horizon_lsn);
         }
         self.uncollected.push(Installed { lsn, epoch, body });
         shared.latch().visible_lsn = lsn;

@@ -16,8 +16,6 @@ pub struct Target {
     /// A worker thread applies a commit with more rows, or a change with more bytes.
     pub max_rows: usize,
     pub max_bytes: usize,
-    /// A change with this many upserts counts as a bulk write.
-    pub min_bulk_rows: usize,
 }
 
 /// Appends the derived value `number` of a column's value. Returns `None` if only Python can compute it.
@@ -65,16 +63,13 @@ impl Target {
             }
             values.extend(Values(&derived));
             encoded.clear();
-            let key_bytes = schema.encode(&values, self.table.definition.shape(), false, &mut encoded).ok()?;
+            let key_bytes = schema.encode(&values, self.table.definition.shape(), &mut encoded).ok()?;
             writes.push((encoded[..key_bytes].into(), encoded[key_bytes..].into()));
         }
         Some(writes)
     }
 
-    pub(super) fn apply(&self, change: &RowChange, writes: Vec<Write>, lsn: Lsn, horizon_lsn: Lsn) {
-        if change.upserts.len() >= self.min_bulk_rows {
-            self.table.expect_bulk_rows(change.upserts.len());
-        }
+    pub(super) fn apply(&self, writes: Vec<Write>, lsn: Lsn, horizon_lsn: Lsn) {
         self.store.apply(&self.table, writes, lsn, horizon_lsn);
     }
 }

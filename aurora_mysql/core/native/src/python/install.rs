@@ -85,9 +85,8 @@ impl Installer {
         }])
     }
 
-    fn add_target(&self, id: TableId, table: &Table, max_rows: usize, max_bytes: usize, min_bulk_rows: usize) {
-        let target =
-            Target { store: table.store.clone(), table: table.table.clone(), max_rows, max_bytes, min_bulk_rows };
+    fn add_target(&self, id: TableId, table: &Table, max_rows: usize, max_bytes: usize) {
+        let target = Target { store: table.store.clone(), table: table.table.clone(), max_rows, max_bytes };
         self.0.installer.set_target(id, Some(target));
     }
 

@@ -52,6 +52,8 @@ impl From<Error> for PyErr {
     fn from(error: Error) -> Self {
         match error {
             Error::Storage(message) => StoreError::new_err(message),
+            Error::Full => StoreError::new_err("the file has reached its size limit"),
+            Error::TooManyVersions => UnstorableError::new_err("a read has passed too many versions"),
             Error::Uncached => PyBlockingIOError::new_err("a page is not cached"),
             Error::Unstorable(message) => UnstorableError::new_err(message),
         }
@@ -63,7 +65,7 @@ mod _native {
     use pyo3::prelude::*;
 
     #[pymodule_export]
-    const STORE_FORMAT_VERSION: u32 = crate::store::cipher::FORMAT_VERSION;
+    const STORE_FORMAT_VERSION: u32 = crate::runs::header::FORMAT_VERSION;
 
     #[pyfunction]
     fn release_unused_memory(py: Python) {

@@ -2,7 +2,7 @@
 
 use pyo3::prelude::*;
 
-use crate::store::page_waits;
+use crate::runs::page_waits;
 
 #[pyclass(frozen)]
 pub struct MissedPages(pub page_waits::MissedPages);

@@ -19,10 +19,10 @@ use super::rows::{Rows, run_sized, to_row_set};
 use crate::base::error::{Error, Result};
 use crate::base::ids::Lsn;
 use crate::inverted::Splitter;
-use crate::store::cipher::Secret;
+use crate::runs::cipher::Secret;
+use crate::runs::page_waits::fetch_by_repeating;
 use crate::store::definition::Origin;
 use crate::store::entry_buffer::EntryBuffer;
-use crate::store::page_waits::fetch_by_repeating;
 use crate::store::record::{IndexPart, Record, Schema};
 use crate::store::scan::{KeyRange, Scan};
 use crate::store::{self, load};
@@ -119,10 +119,6 @@ impl Store {
         Ok(Table { table: py.detach(|| self.0.open_table(&saved.0, schema))?, store: self.0.clone() })
     }
 
-    fn finish_opening(&self, py: Python) -> PyResult<()> {
-        Ok(py.detach(|| self.0.finish_opening())?)
-    }
-
     fn create_table(&self, layout: Layout) -> PyResult<Table> {
         Ok(Table { table: self.0.create_table(parse_schema(layout)?)?, store: self.0.clone() })
     }
@@ -157,7 +153,7 @@ impl Store {
     }
 
     fn hurry(&self) {
-        self.0.file.hurry();
+        self.0.file.set_spares_disk(false);
     }
 
     fn close(&self, py: Python) {
@@ -174,8 +170,28 @@ impl Store {
     }
 
     #[getter]
-    fn unmerged_partitions(&self) -> usize {
+    fn unmerged_runs(&self) -> usize {
         self.0.count_unmerged()
+    }
+
+    #[getter]
+    fn merge_steps(&self) -> u64 {
+        self.0.merge_steps.load(Relaxed)
+    }
+
+    #[getter]
+    fn used_bytes(&self) -> u64 {
+        self.0.file.measure_used_bytes()
+    }
+
+    #[getter]
+    fn unfreed_bytes(&self) -> u64 {
+        self.0.measure_unfreed_bytes()
+    }
+
+    #[getter]
+    fn written_bytes(&self) -> u64 {
+        self.0.file.written_bytes.load(Relaxed)
     }
 
     fn set_file_limit(&self, limit_bytes: u64) {
@@ -189,7 +205,7 @@ impl Store {
 
     #[getter]
     fn cache_bytes(&self) -> usize {
-        self.0.cache_bytes()
+        self.0.file.measure_cache_bytes()
     }
 
     #[getter]
@@ -198,8 +214,8 @@ impl Store {
     }
 
     #[getter]
-    fn pages_read(&self) -> u64 {
-        self.0.file.pages_read.load(Relaxed)
+    fn blocks_read(&self) -> u64 {
+        self.0.file.blocks_read.load(Relaxed)
     }
 }
 
@@ -213,9 +229,9 @@ pub struct Table {
 type Sink<'a> = &'a mut dyn FnMut(&[u8], &[u8]);
 
 impl Table {
-    fn encode_record(&self, values: &[Value], is_loaded: bool, scratch: &mut Vec<u8>, sink: Sink) -> Result<()> {
+    fn encode_record(&self, values: &[Value], scratch: &mut Vec<u8>, sink: Sink) -> Result<()> {
         scratch.clear();
-        let key_bytes = self.table.schema().encode(values, self.table.definition.shape(), is_loaded, scratch)?;
+        let key_bytes = self.table.schema().encode(values, self.table.definition.shape(), scratch)?;
         sink(&scratch[..key_bytes], &scratch[key_bytes..]);
         Ok(())
     }
@@ -230,13 +246,13 @@ impl Table {
         rows.iter().try_for_each(|row| {
             values.clear();
             values.extend(row);
-            self.encode_record(&values, false, &mut scratch, sink)
+            self.encode_record(&values, &mut scratch, sink)
         })
     }
 
-    fn encode_batches(&self, batches: &[Batch], is_loaded: bool, sink: Sink) -> Result<()> {
+    fn encode_batches(&self, batches: &[Batch], sink: Sink) -> Result<()> {
         let (kinds, scratch) = (&self.table.schema().kinds, &mut Vec::new());
-        batches.iter().try_for_each(|it| visit_rows(kinds, it, |row| self.encode_record(row, is_loaded, scratch, sink)))
+        batches.iter().try_for_each(|it| visit_rows(kinds, it, |row| self.encode_record(row, scratch, sink)))
     }
 
     fn encode_key(&self, index: usize, values: &Bound<PyTuple>) -> PyResult<Vec<u8>> {
@@ -315,7 +331,7 @@ impl Table {
     fn apply_batch(&self, py: Python, batch: Batch, lsn: Lsn, horizon_lsn: Lsn) -> PyResult<()> {
         py.detach(|| {
             let mut writes = Vec::with_capacity(batch.0);
-            self.encode_batches(&[batch], false, &mut |key, record| writes.push((key.into(), record.into())))?;
+            self.encode_batches(&[batch], &mut |key, record| writes.push((key.into(), record.into())))?;
             self.store.apply(&self.table, writes, lsn, horizon_lsn);
             Ok(())
         })
@@ -351,10 +367,6 @@ impl Table {
         Ok(Self { table: self.store.redefine(&self.table, schema, history, lsn)?, store: self.store.clone() })
     }
 
-    fn expect_bulk_rows(&self, rows: usize) {
-        self.table.expect_bulk_rows(rows);
-    }
-
     fn collect(
         &self,
         records: &mut Records,
@@ -364,9 +376,7 @@ impl Table {
     ) -> PyResult<()> {
         let (py, deleted, rows) = (rows.py(), to_row_set(deleted)?, to_row_set(rows)?);
         let mut push = |key: &[u8], record: &[u8]| records.0.push_pair(key, record);
-        Ok(py.detach(|| {
-            self.encode_rows(&deleted, &rows, &mut push).and(self.encode_batches(&batches, false, &mut push))
-        })?)
+        Ok(py.detach(|| self.encode_rows(&deleted, &rows, &mut push).and(self.encode_batches(&batches, &mut push)))?)
     }
 
     fn ingest(&self, py: Python, records: &mut Records, lsn: Lsn, horizon_lsn: Lsn) -> PyResult<()> {
@@ -377,7 +387,7 @@ impl Table {
 
     fn encode_for_load(&self, py: Python, batches: Vec<Batch>) -> PyResult<Records> {
         let mut records = EntryBuffer::default();
-        py.detach(|| self.encode_batches(&batches, true, &mut |key, record| records.push_pair(key, record)))?;
+        py.detach(|| self.encode_batches(&batches, &mut |key, record| records.push_pair(key, record)))?;
         Ok(Records(records))
     }
 

@@ -9,7 +9,7 @@ use super::runner::{Runner, Wait, WaitError};
 use super::statement::Statement;
 use crate::context::{Attempt, Declined};
 use crate::locks::{Ending, WaitState, Waker};
-use crate::store::page_waits::without_waiting;
+use crate::runs::page_waits::without_waiting;
 use crate::transaction::context::Context;
 
 /// A command that needs more pages goes to the event loop, where it continues after a wait instead of starting again.

@@ -1,4 +1,4 @@
-//! Collects keys, with or without values, in one allocation. Writing them to a tree in order is several times cheaper.
+//! Collects keys, with or without values, in one allocation.
 
 /// A key's first bytes, which decide most comparisons, and where the key begins, the value begins and the value ends.
 #[derive(Clone)]

@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 
 use foldhash::HashMap;
 
-use super::page_waits::{PAGES_READ, catch_miss};
 use super::reader::run_read;
 use super::recent::Recent;
 use super::scan::KeyRange;
 use super::{Store, Table};
 use crate::base::error::Result;
-use crate::base::ids::Lsn;
+use crate::runs::NEWEST;
+use crate::runs::page_waits::PAGES_READ;
 use crate::values::key;
 
 /// Counting fewer entries again is cheap, and small ranges change quickly.
@@ -66,7 +66,7 @@ impl Store {
     /// Returns about how many rows a table has. A recently updated row counts twice.
     pub fn estimate_rows(&self, table: &Table) -> Result<usize> {
         let recent = table.data.memtable.read().unwrap().rows.len();
-        Ok(recent + catch_miss(|| self.get_snapshot().tree(table.locate(0))?.count_keys())??)
+        Ok(recent + table.data.trees.get().get(0).count_keys())
     }
 
     /// Counts the entries of a range up to `limit`. Returns `None` if the index can't be read.
@@ -138,8 +138,9 @@ impl Store {
         if start >= end {
             return Ok(());
         }
-        let (snapshot, recent) = (self.get_snapshot(), Recent { table, lsn: Lsn(u64::MAX), is_empty: false });
+        let (trees, recent) = (table.data.trees.get(), Recent { table, lsn: NEWEST, is_empty: false });
         let visit = |key: &[u8], _: Option<&[u8]>, _: Option<&[u8]>| Ok(accept(key));
-        run_read(|| recent.merge(index, &*snapshot.tree(table.locate(index))?, start..end, backwards, visit)).map(drop)
+        run_read(|| recent.merge(index, trees.get(table.definition.get_index_id(index)), start..end, backwards, visit))
+            .map(drop)
     }
 }

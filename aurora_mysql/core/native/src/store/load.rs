@@ -1,28 +1,34 @@
-//! Fills the trees of a new table, and those of the indexes that a schema change has added. Commits continue meanwhile.
-//! It also fills the cache after a start.
+//! Fills the trees of a new table, and those of the indexes that a schema change has added. It also fills the cache after
+//! a start.
+//!
+//! Commits continue meanwhile, and their flushes add runs to the unfinished trees. The filler's run goes below those.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-use super::definition::UNINDEXABLE;
+use super::definition::{IndexId, UNINDEXABLE};
 use super::entry_buffer::EntryBuffer;
-use super::record::{Record, split_entry};
-use super::sorter::{Run, Sorter};
-use super::trees::EVERYTHING;
-use super::writer::{Pair, insert_missing, insert_with_room};
+use super::record::Record;
+use super::sorter::{Sorter, SpilledRun};
+use super::trees::choose_filter_kind;
 use super::{Store, Table};
-use crate::base::bloom::KeyHash;
 use crate::base::error::{Error, Result};
 use crate::base::ids::Lsn;
+use crate::runs::file::{Access, FilterKind};
+use crate::runs::tree::{EVERYTHING, Effect, Run, Tree, Walk};
+use crate::runs::writer::{Options, RunWriter};
+use crate::runs::{NEWEST, OLDEST};
 
-/// Rows and index entries become sorted runs when they take this much memory.
+/// Rows and index entries are sorted and spilled when they take this much memory.
 const MAX_BUFFERED_BYTES: usize = if cfg!(test) { 1 << 10 } else { 32 << 20 };
-/// They are added to their tree in transactions of this size.
-const WRITE_BYTES: usize = if cfg!(test) { 8 << 10 } else { 4 << 20 };
+/// The caller of `finish` can pause or end it each time that it has written this much.
+const PART_BYTES: usize = if cfg!(test) { 8 << 10 } else { 4 << 20 };
 /// One step of an index build or a prefetch reads this much.
 const STEP_BYTES: usize = if cfg!(test) { 16 << 10 } else { 8 << 20 };
 const DUPLICATE_KEY: Error = Error::Unstorable("several rows have the same primary key");
+
+type AfterPart<'a> = &'a dyn Fn() -> Result<()>;
 
 /// Counts the keys that a filler has collected for all trees, and those that it has written.
 #[derive(Default)]
@@ -33,22 +39,31 @@ pub struct Progress {
 
 impl Progress {
     pub fn get_written_share(&self) -> f64 {
-        self.written.load(Relaxed) as f64 / self.collected.load(Relaxed).max(1) as f64
+        (self.written.load(Relaxed) as f64 / self.collected.load(Relaxed).max(1) as f64).min(1.0)
     }
 }
 
-/// The unwritten keys of one index: those in memory, and the sorted runs.
+/// The unwritten keys of one index: those in memory, and those that were spilled.
 #[derive(Default)]
 struct Pending {
     number: usize,
     buffer: EntryBuffer,
-    runs: Vec<Run>,
+    spilled: Vec<SpilledRun>,
 }
 
-/// Fills a table's unfinished trees, each of which has one partition. The rows of commits take precedence.
+enum Source {
+    /// The rows of a load that have arrived in key order, and their number.
+    Load(Box<RunWriter>, i64),
+    /// A build reads the rows as of one LSN, which no snapshot of the table precedes.
+    Build(Tree, Lsn),
+    Finished,
+}
+
+/// Fills a table's unfinished trees. The rows of commits take precedence.
 pub struct Filler {
     store: Arc<Store>,
     table: Arc<Table>,
+    source: Source,
     rows: Pending,
     indexes: Vec<Pending>,
     /// The sorter is created in `directory` when it is first needed.
@@ -65,70 +80,151 @@ impl Filler {
     pub fn for_load(store: Arc<Store>, table: Arc<Table>, directory: PathBuf) -> Self {
         let indexes = (1..table.schema().indexes.len()).map(|number| Pending { number, ..<_>::default() }).collect();
         let (rows, position, buffers, progress) = Default::default();
-        Self { store, table, rows, indexes, sorter: None, directory, position, buffers, progress }
+        let source = Source::Load(Box::new(open_writer(&store, 0)), 0);
+        Self { store, table, source, rows, indexes, sorter: None, directory, position, buffers, progress }
     }
 
     /// Prepares the build of the indexes that a table has got up to the commit `lsn`.
     pub fn for_build(store: Arc<Store>, table: Arc<Table>, directory: PathBuf, lsn: Lsn) -> Result<Self> {
         // The memtable has no entries for the versions that an earlier definition wrote.
         let writing = store.write_lock.lock();
-        store.flush_tables(std::slice::from_ref(&table), lsn, lsn)?;
+        store.flush_table(&table, lsn, lsn)?;
+        let source = Source::Build(table.data.trees.copy_tree(0), table.data.memtable.read().unwrap().min_lsn);
         drop(writing);
-        let mut filler = Self::for_load(store, table, directory);
+        let mut filler = Self { source, ..Self::for_load(store, table, directory) };
         filler.indexes.retain(|index| !filler.table.is_built(index.number));
         Ok(filler)
     }
 
     /// Takes a part of the table's initial records. As long as the parts arrive in key order, they need no sorting.
     pub fn load(&mut self, records: &EntryBuffer) -> Result<()> {
-        let is_in_order = self.rows.buffer.len() == 0 && self.rows.runs.is_empty();
+        let is_in_order = self.rows.buffer.len() == 0
+            && self.rows.spilled.is_empty()
+            && [&self.position[..]].into_iter().chain(records.list_keys()).is_sorted_by(|one, next| one < next);
+        let is_hot = self.store.file.has_free_cache();
         for (key, record) in records.list_pairs() {
             self.table.note_record(Record(record));
             self.collect(key, Record(record))?;
-            self.rows.buffer.push_pair(key, self.table.definition.shrink(Record(record), &mut self.buffers[0]));
-        }
-        if is_in_order && [&self.position[..]].into_iter().chain(records.list_keys()).is_sorted() {
-            self.write(0, &self.rows.buffer, false)?;
-            self.rows.buffer.clear();
-            records.list_pairs().next_back().inspect(|(last, _)| self.position = last.to_vec());
+            let stored = self.table.definition.shrink(Record(record), &mut self.buffers[0]);
+            if let (Source::Load(writer, count), true) = (&mut self.source, is_in_order) {
+                writer.push(key, OLDEST, Some(stored), is_hot)?;
+                *count += 1;
+                key.clone_into(&mut self.position);
+            } else {
+                self.rows.buffer.push_pair(key, stored);
+            }
         }
         self.spill_if_full()
     }
 
     /// Reads some of the table's rows for a build. Returns false when none is left.
     pub fn build(&mut self) -> Result<bool> {
-        let tree = self.store.get_snapshot().tree(self.table.locate(0))?;
-        // The file may have records of a later shape.
-        if !self.table.is_current() {
-            return Ok(false);
-        }
+        // The tree of a replaced definition may have records of a later shape.
+        let (Source::Build(tree, lsn), true) = (&self.source, self.table.is_current()) else { return Ok(false) };
         let (start, mut read_bytes) = (std::mem::replace(&mut self.position, EVERYTHING.end.to_vec()), 0);
-        let is_done = tree.walk(&start..EVERYTHING.end, false, |key, record| {
+        let walk = Walk { range: &start..EVERYTHING.end, backwards: false, lsn: *lsn, access: Access::Bypass };
+        let is_done = tree.clone().walk(&walk, |key, record| {
             if read_bytes >= STEP_BYTES {
                 self.position = key.to_vec();
                 return Ok(false);
             }
-            read_bytes += key.len() + record.len();
-            self.collect(key, Record(record)).map(|()| true)
+            read_bytes += key.len() + record.map_or(0, <[u8]>::len);
+            self.collect(key, record.map_or(Record::TOMBSTONE, Record)).map(|()| true)
         })?;
-        // An open tree keeps redb from reusing pages.
-        drop(tree);
         self.spill_if_full()?;
         Ok(!is_done)
     }
 
     /// Writes all that was collected. `after_part` is called between the parts, while no lock of the store is held.
-    pub fn finish(&mut self, after_part: &dyn Fn() -> Result<()>) -> Result<()> {
-        let all: Vec<_> = [std::mem::take(&mut self.rows)].into_iter().chain(self.indexes.drain(..)).collect();
-        self.progress.collected.fetch_add(all.iter().map(|pending| pending.buffer.len()).sum(), Relaxed);
-        all.into_iter().try_for_each(|pending| self.write_sorted(pending, after_part))?;
-        // No write was skipped, because a table never becomes current again. The lock waits for a running flush.
+    pub fn finish(&mut self, after_part: AfterPart) -> Result<()> {
+        let buffered = self.indexes.iter().chain([&self.rows]).map(|pending| pending.buffer.len());
+        self.progress.collected.fetch_add(buffered.sum(), Relaxed);
+        let mut runs = Vec::new();
+        if let Source::Load(writer, count) = std::mem::replace(&mut self.source, Source::Finished) {
+            runs.push((0, self.finish_rows(*writer, count, after_part)?));
+        }
+        for pending in std::mem::take(&mut self.indexes) {
+            let id = self.table.definition.get_index_id(pending.number);
+            runs.push((id, self.write_index(pending, after_part)?));
+        }
+        // No write was skipped, because a table never becomes current again. The lock keeps a save from coming in between.
         let _writing = self.store.write_lock.lock();
         if self.table.is_current() {
+            self.add_oldest_runs(runs);
             self.table.unbuilt.write().unwrap().clear();
-            *self.table.flushed_keys.lock().unwrap() = None;
         }
         Ok(())
+    }
+
+    /// Publishes the loaded rows, and cancels the index entries of those that commits have replaced.
+    ///
+    /// Returns a run without files that corrects the number of rows.
+    fn finish_rows(&mut self, mut writer: RunWriter, count: i64, after_part: AfterPart) -> Result<Arc<Run>> {
+        let mut loaded = Tree { runs: vec![make_run(&mut writer, count)?], filter_kind: FilterKind::WholeKey };
+        let (rows, mut previous, mut count) = (std::mem::take(&mut self.rows), Vec::new(), 0);
+        self.sort(rows, after_part, |key, record, is_hot| {
+            if key == previous || loaded.get(key, NEWEST)?.is_some() {
+                return Err(DUPLICATE_KEY);
+            }
+            key.clone_into(&mut previous);
+            count += 1;
+            writer.push(key, OLDEST, Some(record), is_hot)
+        })?;
+        loaded.runs.push(make_run(&mut writer, count)?);
+        // Later flushes find the loaded rows, and so remove their entries themselves.
+        let (writing, mut replaced) = (self.store.write_lock.lock(), 0);
+        let changed = self.table.data.trees.copy_tree(0);
+        if self.table.is_current() {
+            self.add_oldest_runs(loaded.runs.iter().map(|run| (0, run.clone())).collect());
+        }
+        drop(writing);
+        changed.walk(
+            &Walk { range: EVERYTHING, backwards: false, lsn: NEWEST, access: Access::Bypass },
+            |key, _| {
+                if let Some(found) = loaded.get(key, NEWEST)? {
+                    replaced += 1;
+                    self.collect(key, Record(found.get_value()))?;
+                    self.spill_if_full()?;
+                }
+                Result::Ok(self.table.is_current())
+            },
+        )?;
+        make_run(&mut writer, -replaced)
+    }
+
+    /// Writes the entries that were collected once. A second occurrence cancels an entry.
+    fn write_index(&self, pending: Pending, after_part: AfterPart) -> Result<Arc<Run>> {
+        let mut writer = open_writer(&self.store, self.table.definition.get_index_id(pending.number));
+        let mut held = Vec::new();
+        self.sort(pending, after_part, |entry, _, is_hot| {
+            if entry == held {
+                held.clear();
+                return Ok(());
+            }
+            if !held.is_empty() {
+                writer.push(&held, OLDEST, Some(&[]), is_hot)?;
+            }
+            entry.clone_into(&mut held);
+            Ok(())
+        })?;
+        if !held.is_empty() {
+            writer.push(&held, OLDEST, Some(&[]), self.store.file.has_free_cache())?;
+        }
+        make_run(&mut writer, 0)
+    }
+
+    fn add_oldest_runs(&self, runs: Vec<(IndexId, Arc<Run>)>) {
+        self.table.data.trees.change(|trees| {
+            for (id, run) in runs {
+                let runs = &mut trees.get_mut(id).runs;
+                match runs.last_mut() {
+                    _ if !run.files.is_empty() => runs.push(run),
+                    Some(last) => *last = last.add_keys(run.effect.added_keys),
+                    None => {}
+                }
+            }
+        });
+        self.store.request_merge(&self.table);
     }
 
     fn collect(&mut self, key: &[u8], record: Record) -> Result<()> {
@@ -150,85 +246,58 @@ impl Filler {
         let sorter = self.sorter.insert(sorter);
         for pending in self.indexes.iter_mut().chain([&mut self.rows]).filter(|it| it.buffer.len() > 0) {
             self.progress.collected.fetch_add(pending.buffer.len(), Relaxed);
-            pending.runs.push(sorter.spill(&mut pending.buffer)?);
+            pending.spilled.push(sorter.spill(&mut pending.buffer)?);
         }
         Ok(())
     }
 
-    fn write_sorted(
+    /// Passes the pending pairs to `write` in order, with whether the cache has room, until the table is no longer current.
+    fn sort(
         &self,
-        Pending { number, mut buffer, mut runs }: Pending,
-        after_part: &dyn Fn() -> Result<()>,
+        Pending { mut buffer, mut spilled, .. }: Pending,
+        after_part: AfterPart,
+        mut write: impl FnMut(&[u8], &[u8], bool) -> Result<()>,
     ) -> Result<()> {
-        let mut part = EntryBuffer::default();
+        let (mut part_bytes, mut part_keys, mut is_hot) = (0, 0, self.store.file.has_free_cache());
         let mut accept = |key: &[u8], value: &[u8]| {
-            part.push_pair(key, value);
-            if part.size_bytes() >= WRITE_BYTES {
-                self.write(number, &part, true)?;
-                self.progress.written.fetch_add(part.len(), Relaxed);
-                part.clear();
+            write(key, value, is_hot)?;
+            (part_bytes, part_keys) = (part_bytes + key.len() + value.len(), part_keys + 1);
+            if part_bytes >= PART_BYTES {
+                self.progress.written.fetch_add(part_keys, Relaxed);
+                (part_bytes, part_keys, is_hot) = (0, 0, self.store.file.has_free_cache());
                 after_part()?;
             }
             Ok(self.table.is_current())
         };
-        if let Some(sorter) = self.sorter.as_ref().filter(|_| !runs.is_empty()) {
-            runs.push(sorter.spill(&mut buffer)?);
+        if let Some(sorter) = self.sorter.as_ref().filter(|_| !spilled.is_empty()) {
+            spilled.push(sorter.spill(&mut buffer)?);
             drop(buffer);
-            sorter.merge(runs, accept)?;
-        } else {
-            buffer.sort().list_pairs().try_for_each(|(key, value)| accept(key, value).map(drop))?;
+            return sorter.merge(spilled, accept);
         }
-        self.write(number, &part, true)
-    }
-
-    /// Writes ascending keys, unless the table was dropped or redefined. If they were scattered, later ones will be too.
-    fn write(&self, number: usize, part: &EntryBuffer, was_scattered: bool) -> Result<()> {
-        let mut pairs: Vec<_> = part.list_pairs().collect();
-        if !pairs.is_sorted_by(|one, next| one.0 != next.0) {
-            return Err(DUPLICATE_KEY);
-        }
-        let writing = (!pairs.is_empty()).then(|| self.store.write_lock.lock());
-        if writing.is_none() || !self.table.is_current() {
-            return Ok(());
-        }
-        if number > 0 {
-            pairs = self.remove_outdated(number, pairs)?;
-        }
-        let check = |old: &[u8]| if number == 0 && Record(old).is_loaded() { Err(DUPLICATE_KEY) } else { Ok(()) };
-        let (writer, insert) =
-            (self.store.begin_write()?, if was_scattered { insert_with_room } else { insert_missing });
-        insert(&mut writer.open(self.table.locate(number), 0)?, &pairs, check)?;
-        self.store.publish(writer)
-    }
-
-    /// Leaves out the entries that a flush has made obsolete since they were collected. The caller holds the write lock.
-    fn remove_outdated<'a>(&self, number: usize, entries: Vec<Pair<'a>>) -> Result<Vec<Pair<'a>>> {
-        let flushed_keys = self.table.flushed_keys.lock().unwrap();
-        let Some(flushed_keys) = flushed_keys.as_ref().and_then(|it| it.get()) else { return Ok(entries) };
-        let (definition, rows) = (&self.table.definition, self.store.get_snapshot().tree(self.table.locate(0))?);
-        let (mut kept, mut buffer) = (Vec::with_capacity(entries.len()), Vec::new());
-        for pair in entries {
-            let entry = definition.get_codec(number).map_or(pair.0, |codec| codec.decode(pair.0, &mut buffer));
-            let (index_key, key) = split_entry(entry);
-            let has_key = |record: &[u8]| definition.has_index_key(Record(record), number, index_key);
-            if !flushed_keys.may_contain(KeyHash::new(key)) || rows.get(key)?.is_some_and(|it| has_key(it.value())) {
-                kept.push(pair);
-            }
-        }
-        Ok(kept)
+        buffer.sort().list_pairs().try_for_each(|(key, value)| accept(key, value).map(drop))
     }
 }
 
+fn open_writer(store: &Store, id: IndexId) -> RunWriter {
+    RunWriter::new(store.file.clone(), Options { filter_kind: choose_filter_kind(id), has_lsns: false, is_base: true })
+}
+
+fn make_run(writer: &mut RunWriter, added_keys: i64) -> Result<Arc<Run>> {
+    Ok(Run::new(writer.take_files()?, Effect { added_keys, replaced_bytes: 0 }))
+}
+
 impl Store {
-    /// Reads some of an index's pages into the cache, from the key `start` on. Returns where to continue, if anywhere.
+    /// Reads some of an index's blocks into the cache, from the key `start` on. Returns where to continue, if anywhere.
     pub fn prefetch(&self, table: &Table, number: usize, start: &[u8]) -> Result<Option<Vec<u8>>> {
-        let tree = self.get_snapshot().tree(table.locate(number))?;
-        let (mut read_bytes, mut next) = (0, None);
-        tree.walk(start..EVERYTHING.end, false, |key, value| {
+        let (tree, mut read_bytes, mut next) =
+            (table.data.trees.copy_tree(table.definition.get_index_id(number)), 0, None);
+        let walk = Walk { range: start..EVERYTHING.end, backwards: false, lsn: NEWEST, access: Access::Scan };
+        tree.walk(&walk, |key, value| {
             next = (read_bytes >= STEP_BYTES).then(|| key.to_vec());
-            read_bytes += key.len() + value.len();
+            read_bytes += key.len() + value.map_or(0, <[u8]>::len);
             Result::Ok(next.is_none())
         })?;
+        tree.prefetch_filters(&(start..next.as_deref().unwrap_or(EVERYTHING.end)))?;
         Ok(next)
     }
 }

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use super::definition::IndexId;
 use super::record::{Bytes, Record, join_entry};
 use super::row_count::RowCount;
-use super::undo::Undo;
 use crate::base::ids::Lsn;
 use crate::values::inline_key::{INLINE_BYTES, InlineKey};
 
@@ -25,6 +24,14 @@ pub fn find_visible(versions: &[Version], lsn: Lsn) -> Option<&Version> {
     versions[..versions.partition_point(|version| version.lsn <= lsn)].last()
 }
 
+/// Describes the replaced versions that a table's runs keep for old snapshots.
+#[derive(Default)]
+pub struct OldVersions {
+    /// The snapshots before this LSN need them.
+    pub lsn: Lsn,
+    pub size_bytes: u64,
+}
+
 /// The entries of a secondary index, each with the number of versions that have it.
 type Index = BTreeMap<InlineKey, usize>;
 
@@ -38,9 +45,7 @@ pub struct Memtable {
     pub size_bytes: usize,
     /// An older snapshot can't be served, because a version that it needs may be gone.
     pub min_lsn: Lsn,
-    /// Snapshots from this LSN on can't be served yet, because its commit is half written.
-    pub ingested_lsn: Option<Lsn>,
-    pub undo: Undo,
+    pub old_versions: OldVersions,
     /// Set once a search has needed the number of rows.
     pub count: Option<RowCount>,
 }
@@ -56,6 +61,16 @@ impl Memtable {
     pub fn set_shapes(&mut self, shapes: Vec<Vec<IndexId>>) {
         self.indexes.resize_with(shapes.iter().flatten().max().map_or(0, |last| last + 1), Index::new);
         self.shapes = shapes;
+    }
+
+    /// Lets merges drop the old versions that no snapshot from `horizon_lsn` on needs. Returns true if there are any.
+    pub fn release_old_versions(&mut self, horizon_lsn: Lsn) -> bool {
+        let last_lsn = self.old_versions.lsn;
+        self.min_lsn = self.min_lsn.max(horizon_lsn.min(last_lsn));
+        if last_lsn <= self.min_lsn {
+            self.old_versions = OldVersions::default();
+        }
+        last_lsn > Lsn(0)
     }
 
     /// Returns the record of a row that a snapshot at `lsn` sees, unless it sees the one in the file.

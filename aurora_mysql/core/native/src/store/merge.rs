@@ -1,157 +1,176 @@
-//! Merges the partitions of trees, in steps between which flushes and saves can run.
-//!
-//! Each step moves the first keys of some partitions to another one, so a merge needs little extra space.
+//! Runs the merges of all trees, a step at a time and the smallest first. Flushes, saves and reads continue meanwhile.
 
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
+use std::time::Duration;
 
-use redb::{ReadableTable, ReadableTableMetadata};
-
-use super::Store;
-use super::bulk_writes::BulkWrites;
-use super::entry_buffer::EntryBuffer;
-use super::partitions::{DROPPED, Partition, TreeId, plan_merge};
-use super::trees::EVERYTHING;
-use super::writer::{Writer, add_to_filter, insert_missing, insert_with_room};
+use super::definition::IndexId;
+use super::table::TableData;
+use super::{Store, Table};
 use crate::base::error::{Error, Result};
+use crate::runs::merge::{Conditions, Merge, STEP_BYTES};
+use crate::runs::policy::plan_merge;
+use crate::runs::tree::Tree;
 
-const STEP_BYTES: usize = if cfg!(test) { 1 << 10 } else { 4 << 20 };
-/// If the target keeps its own keys, each moved key may rewrite a page.
-const MAX_SCATTERED_KEYS: usize = 8192;
-/// Each new row is searched in the partitions that have no filter, so more of those are merged at once.
-const MAX_UNFILTERED: usize = 3;
-/// Reading a partition for its filter costs about as much as searching it for 1/N of its keys.
-const KEYS_PER_SEARCH: usize = 32;
-const FILTERED_KEYS_PER_STEP: usize = if cfg!(test) { 10 } else { 20_000 };
+/// A flush itself runs the merges of up to this size, so that the trees of small tables stay single runs.
+const IMMEDIATE_BYTES: u64 = STEP_BYTES / 16;
+/// If the merges fall this far behind, flushes wait for them, and eventually commits do.
+const MAX_RUNS: usize = if cfg!(test) { 8 } else { 32 };
+/// They also wait if the file has less room than 1/N of its limit, and than the second number.
+const MIN_ROOM_DIVISOR: u64 = 3;
+const MAX_MIN_ROOM_BYTES: u64 = 512 << 20;
+/// Merges leave 1/N of the file's limit to flushes, but at most half of that room.
+const RESERVE_DIVISOR: u64 = 16;
+/// Creating a file costs about as much as merging this much.
+const FILE_COST_BYTES: u64 = STEP_BYTES / 256;
+
+pub struct RunningMerge {
+    table: Arc<TableData>,
+    index: IndexId,
+    merge: Merge,
+}
 
 impl Store {
-    /// Returns the number of partitions that `merge` will remove, including those of dropped trees.
+    pub(super) fn request_merge(&self, table: &Table) {
+        self.unmerged_tables.lock().unwrap().insert(table.data.id);
+    }
+
+    fn list_unmerged_tables(&self) -> Vec<Arc<Table>> {
+        let (mut ids, tables) = (self.unmerged_tables.lock().unwrap(), self.tables.lock().unwrap());
+        // A table whose runs keep old versions is requested again when those are released.
+        let may_merge = |table: &Arc<Table>| {
+            let trees = table.data.trees.get();
+            trees.0.values().any(|tree| tree.runs.len() > 1 || tree.runs.iter().any(|it| it.effect.replaced_bytes > 0))
+        };
+        ids.retain(|id| tables.get(id).is_some_and(may_merge));
+        ids.iter().map(|id| tables[id].clone()).collect()
+    }
+
+    /// Returns the number of runs that merges will take up, unless further writes follow.
     pub fn count_unmerged(&self) -> usize {
-        self.get_snapshot().partitions.0.values().map(|list| list.len() - 1).sum()
-    }
-
-    fn get_bulk_writes(&self, id: TreeId) -> BulkWrites {
-        self.tables.lock().unwrap().get(&id.0).map(|table| *table.data.bulk_writes.lock().unwrap()).unwrap_or_default()
-    }
-
-    /// Gives a filter to the partitions of primary keys that have none, if a running series of bulk writes repays that.
-    fn add_filters(&self, quiet_time: Duration) -> Result<()> {
-        let all = self.get_snapshot().partitions.clone();
-        for (&id, list) in all.0.iter().filter(|(id, list)| id.1 == 0 && list.len() > 1) {
-            let writes = Some(self.get_bulk_writes(id)).filter(|it| !it.have_ended(quiet_time, Instant::now()));
-            // Only the last partition and the target of a merge can get new keys.
-            for old in list[..list.len() - 1].iter().filter(|it| it.filter.is_none() && it.target.is_none()) {
-                let keys = self.get_snapshot().open_partitions(id, std::slice::from_ref(old))?.count_keys()?;
-                if writes.is_some_and(|writes| keys <= KEYS_PER_SEARCH * writes.rows) {
-                    self.add_filter(id, old, keys)?;
-                }
-            }
+        let (mut count, lacks_space) = (0, self.lacks_space());
+        for table in self.list_unmerged_tables() {
+            self.visit_trees(&table, |_, tree, conditions| {
+                let runs = conditions.measure_runs(tree, tree.runs.len());
+                count += plan_merge(&runs, true, Duration::MAX, lacks_space).map_or(0, |runs| runs.max(2) - 1);
+            });
         }
-        Ok(())
+        count.max(self.merges.try_lock().map_or(0, |running| running.len()))
     }
 
-    fn add_filter(&self, id: TreeId, old: &Partition, keys: usize) -> Result<()> {
-        let filter = self.get_snapshot().partitions.create(id, keys, self.filter_limit_bytes).filter;
-        let (Some(filter), mut next) = (filter, Some(Vec::new())) else { return Ok(()) };
-        while let Some(start) = next.take() {
-            self.file.check_open()?;
-            let (tree, mut count) = (self.get_snapshot().open_partitions(id, std::slice::from_ref(old))?, 0);
-            tree.walk(&start..EVERYTHING.end, false, |key, _| {
-                filter.insert(id.hash(key));
-                count += 1;
-                next = (count == FILTERED_KEYS_PER_STEP).then(|| key.to_vec());
-                Ok::<_, Error>(next.is_none())
-            })?;
-        }
-        let _writing = self.write_lock.lock();
-        let mut writer = self.begin_write()?;
-        // The table may have been dropped meanwhile.
-        if let Some(at) =
-            writer.partitions.0.get(&id).and_then(|list| list.iter().position(|it| it.number == old.number))
-        {
-            writer.partitions.get_mut(id)[at].filter = Some(filter);
-        }
-        self.publish(writer)
-    }
-
-    /// Runs one step of the smallest merge that is due. Returns false if there is none. One thread at a time calls this.
+    /// Runs the due merges for about one step. Returns false if none can run now.
     ///
-    /// A table that has had no bulk write for `quiet_time` ends up with one partition in each tree.
+    /// A table counts as quiet after `quiet_time` without writes, and with a time of zero as if it had always been.
     pub fn merge(&self, quiet_time: Duration) -> Result<bool> {
-        self.add_filters(quiet_time)?;
-        let _writing = self.write_lock.lock();
-        let (mut writer, mut merges) = (self.begin_write()?, Vec::new());
-        for (&id, _) in writer.partitions.clone().0.iter().filter(|(id, list)| list.len() > 1 && **id != DROPPED) {
-            let is_quiet = self.get_bulk_writes(id).have_ended(quiet_time, Instant::now());
-            merges.extend(schedule_merges(&mut writer, id, is_quiet)?.map(|(keys, target)| (keys, id, target)));
-        }
-        let has_freed = writer.free_dropped()?;
-        match merges.into_iter().min() {
-            Some((keys, id, target)) => self.move_keys(&mut writer, id, target, keys)?,
-            None if has_freed => {}
-            None => return Ok(false),
-        }
-        self.publish(writer)?;
-        Ok(true)
+        let running = &mut self.merges.lock().unwrap();
+        self.start_merges(running, quiet_time, u64::MAX);
+        self.run_merges(running, u64::MAX)
     }
 
-    fn move_keys(&self, writer: &mut Writer, id: TreeId, target: u64, left_keys: usize) -> Result<()> {
-        let members = writer.partitions.get(id).iter().filter(|it| it.target == Some(target)).cloned();
-        let (targets, sources): (Vec<_>, Vec<_>) = members.partition(|it| it.number == target);
-        let (mut tree, mut moved) = (writer.open(id, target)?, EntryBuffer::default());
-        let last_key = tree.last()?.map_or(Vec::new(), |(key, _)| key.value().to_vec());
-        self.get_snapshot().open_partitions(id, &sources)?.walk(EVERYTHING, false, |key, value| {
-            moved.push_pair(key, value);
-            let is_scattered = moved.len() == MAX_SCATTERED_KEYS && key < &last_key[..];
-            Ok::<_, Error>(moved.size_bytes() < STEP_BYTES && !is_scattered)
-        })?;
-        let pairs: Vec<_> = moved.list_pairs().collect();
-        add_to_filter(id, &targets[0], &pairs);
-        let refuse = |_: &[u8]| Err(Error::Storage("two partitions have the same key".into()));
-        if sources.len() + 1 == writer.partitions.get(id).len() {
-            insert_with_room(&mut tree, &pairs, refuse)?;
-        } else {
-            insert_missing(&mut tree, &pairs, refuse)?;
+    /// Runs a flush, and then the merges that must not wait. If the file is full, this frees space and tries again.
+    pub(super) fn flush_and_merge<T>(&self, tables: &[Arc<Table>], mut flush: impl FnMut() -> Result<T>) -> Result<T> {
+        let result = match flush() {
+            Err(Error::Full) => self.free_space().and_then(|()| flush()),
+            result => result,
+        }?;
+        // Otherwise another thread is merging, and takes the small merges next.
+        if let Ok(running) = &mut self.merges.try_lock() {
+            self.start_merges(running, Duration::MAX, IMMEDIATE_BYTES);
+            while self.run_merges(running, IMMEDIATE_BYTES)? {}
         }
-        drop(tree);
-        if let Some((last, _)) = pairs.last().filter(|_| pairs.len() < left_keys) {
-            let remove = |source: &Partition| Ok(writer.open(id, source.number)?.retain_in(..=*last, |_, _| false)?);
-            return sources.iter().try_for_each(remove);
-        }
-        sources.iter().try_for_each(|source| writer.delete_partition(id, source.number))?;
-        let list = writer.partitions.get_mut(id);
-        list.iter_mut().filter(|it| it.number == target).for_each(|it| it.target = None);
-        list.retain(|it| it.target != Some(target));
-        if let [only] = &mut list[..] {
-            only.filter = None;
-        }
+        let is_behind = |table: &Arc<Table>| table.data.trees.get().0.values().any(|tree| tree.runs.len() > MAX_RUNS);
+        let min_room_bytes = MAX_MIN_ROOM_BYTES.min(self.file.limit_bytes.load(Relaxed) / MIN_ROOM_DIVISOR);
+        // The next save frees the unfreed pages.
+        let is_nearly_full = || self.file.measure_room_bytes() + self.measure_unfreed_bytes() < min_room_bytes;
+        while (is_nearly_full() || tables.iter().any(is_behind)) && self.merge(Duration::MAX)? {}
+        Ok(result)
+    }
+
+    /// Gives up the saved state if that frees pages. The alternative would be to give up the whole store.
+    fn free_space(&self) -> Result<()> {
+        while self.release_saved_state()? | self.merge(Duration::MAX)? {}
         Ok(())
+    }
+
+    /// Runs merges with at most `max_bytes` left. Returns false if there is none, or one lacks space.
+    fn run_merges(&self, running: &mut Vec<RunningMerge>, max_bytes: u64) -> Result<bool> {
+        let mut done_bytes = 0;
+        while done_bytes < STEP_BYTES
+            && let Some(mut next) = running.pop_if(|it| it.merge.remaining_bytes <= max_bytes)
+        {
+            if self.measure_spare_bytes() == 0 {
+                // Unless the next save frees pages, the merge is abandoned, which frees its own.
+                running.extend((self.measure_unfreed_bytes() > 0).then_some(next));
+                return Ok(false);
+            }
+            done_bytes += FILE_COST_BYTES + next.merge.remaining_bytes;
+            match step(&mut next) {
+                Ok(is_complete) => running.extend((!is_complete).then_some(next)),
+                // The inputs are intact, so the store continues with them.
+                Err(Error::Full) => return Ok(false),
+                Err(error) => return Err(error),
+            }
+            self.merge_steps.fetch_add(1, Relaxed);
+        }
+        self.file.evict_dropped();
+        Ok(done_bytes > 0)
+    }
+
+    /// Adds the due merges of at most `max_bytes` that have enough space. The smallest of all is then last.
+    fn start_merges(&self, running: &mut Vec<RunningMerge>, quiet_time: Duration, max_bytes: u64) {
+        running.retain(|it| it.merge.locate(it.table.trees.get().get(it.index)).is_some());
+        running.sort_by_key(|it| (it.table.id, it.index));
+        let (mut started, spare_bytes, lacks_space) = (Vec::new(), self.measure_spare_bytes(), self.lacks_space());
+        for table in self.list_unmerged_tables() {
+            let idle_time = table.data.written_at.lock().unwrap().elapsed();
+            let quiet_time = if quiet_time.is_zero() { Duration::MAX } else { idle_time.saturating_sub(quiet_time) };
+            self.visit_trees(&table, |index, tree, conditions| {
+                let id = (table.data.id, index);
+                let rest = running[running.partition_point(|it| (it.table.id, it.index) < id)..].iter();
+                let busy = rest.take_while(|it| (it.table.id, it.index) == id).filter_map(|it| it.merge.locate(tree));
+                let mut runs = conditions.measure_runs(tree, busy.min().unwrap_or(tree.runs.len()));
+                while let Some(count) = plan_merge(&runs, runs.len() == tree.runs.len(), quiet_time, lacks_space) {
+                    if conditions.estimate_extra_bytes(tree, count) < spare_bytes {
+                        let merge = Merge::new(self.file.clone(), tree, count, conditions);
+                        let is_small = merge.remaining_bytes <= max_bytes;
+                        started.extend(is_small.then(|| RunningMerge { table: table.data.clone(), index, merge }));
+                        break;
+                    }
+                    runs.truncate(count - 1);
+                }
+            });
+        }
+        running.append(&mut started);
+        running.sort_by_key(|it| std::cmp::Reverse(it.merge.remaining_bytes));
+    }
+
+    fn visit_trees(&self, table: &Table, mut visit: impl FnMut(IndexId, &Tree, Conditions)) {
+        // A filler adds its run before it marks the tree as complete, so these precede the trees.
+        let (is_loading, unbuilt) = (table.data.is_loading.load(SeqCst), table.unbuilt.read().unwrap().clone());
+        let (horizon_lsn, file_bytes) = (table.data.memtable.read().unwrap().min_lsn, self.file.choose_file_bytes());
+        let trees = table.data.trees.get();
+        for index in table.definition.list_index_ids() {
+            let is_complete = !is_loading && !unbuilt.contains(&index);
+            visit(index, trees.get(index), Conditions { horizon_lsn, file_bytes, is_complete });
+        }
+    }
+
+    fn lacks_space(&self) -> bool {
+        self.file.measure_room_bytes() < self.file.measure_used_bytes() / 2
+    }
+
+    fn measure_spare_bytes(&self) -> u64 {
+        let reserve_bytes = (self.file.limit_bytes.load(Relaxed) / RESERVE_DIVISOR).min(MAX_MIN_ROOM_BYTES / 2);
+        self.file.measure_room_bytes().saturating_sub(reserve_bytes)
     }
 }
 
-/// Starts a merge of a tree if one is due. Returns the remaining keys and the target of the tree's smallest merge.
-fn schedule_merges(writer: &mut Writer, id: TreeId, is_quiet: bool) -> Result<Option<(usize, u64)>> {
-    let mut list = writer.partitions.get(id).to_vec();
-    let measure = |partition: &Partition| Ok(writer.open(id, partition.number)?.len()? as usize);
-    let mut sizes = list.iter().map(measure).collect::<Result<Vec<_>>>()?;
-    let idle: Vec<_> =
-        sizes.iter().copied().zip(0..).filter(|&(_, at): &(_, usize)| list[at].target.is_none()).collect();
-    let lacks_filters = id.1 == 0 && list.iter().filter(|it| it.filter.is_none()).count() > MAX_UNFILTERED;
-    let merges_all = (is_quiet || lacks_filters) && idle.len() == list.len();
-    if let Some(plan) = plan_merge(idle, merges_all) {
-        let keys = plan.members.iter().map(|&at| sizes[at]).sum();
-        let limit_bytes = if merges_all { 0 } else { writer.filter_limit_bytes };
-        let new = plan.target.is_none().then(|| writer.partitions.create(id, keys, limit_bytes));
-        let target = plan.target.map(|at| &list[at]).or(new.as_ref()).map(|it| it.number);
-        plan.members.iter().for_each(|&at| list[at].target = target);
-        if let Some(new) = new {
-            list.insert(0, Partition { target, ..new });
-            sizes.insert(0, 0);
-        }
-        writer.partitions.get_mut(id).clone_from(&list);
-    }
-    let count_left = |target| {
-        let sources = list.iter().zip(&sizes).filter(|(it, _)| it.target == Some(target) && it.number != target);
-        (sources.map(|(_, size)| size).sum(), target)
-    };
-    Ok(list.iter().filter_map(|it| it.target.filter(|&target| target == it.number)).map(count_left).min())
+/// Returns true if the merge is over.
+fn step(RunningMerge { table, index, merge }: &mut RunningMerge) -> Result<bool> {
+    let tree = table.trees.copy_tree(*index);
+    let Some(first) = merge.locate(&tree) else { return Ok(true) };
+    let Some(progress) = merge.step(&tree, first)? else { return Ok(false) };
+    let is_complete = progress.is_complete();
+    table.trees.change(|trees| trees.0.get_mut(index).map_or((), |tree| merge.publish(tree, progress)));
+    Ok(is_complete)
 }

@@ -5,21 +5,23 @@
 
 use std::cell::{Cell, RefCell};
 use std::ops::Range;
-use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 
 use super::definition::Definition;
 use super::recent::Recent;
 use super::record::{IndexPart, Record, join_entry, split_entry};
 use super::scan::{KeyRange, MAX_RESULT_BYTES, ScanCost};
-use super::trees::Tree;
-use super::{Store, Table, page_waits, undo};
+use super::{Store, Table};
 use crate::base::error::{Error, Result};
 use crate::base::ids::Lsn;
+use crate::runs::page_waits;
+use crate::runs::tree::Tree;
 use crate::values::key;
 
 /// A reader declines beyond this limit, because flushes wait while it is open.
 const MAX_ENTRIES: usize = 200_000;
+/// An old snapshot must not make every later read pass more tombstones than this.
+const MAX_TOMBSTONES: usize = 100_000;
 /// Searching this much of a record's keys takes as long as reading an entry.
 const RECORD_BYTES_PER_ENTRY: usize = 256;
 
@@ -29,15 +31,9 @@ pub enum Stop {
     Failed(Box<Error>),
 }
 
-impl From<redb::StorageError> for Stop {
-    fn from(error: redb::StorageError) -> Self {
-        Self::Failed(Box::new(error.into()))
-    }
-}
-
 impl From<Error> for Stop {
     fn from(error: Error) -> Self {
-        Self::Failed(Box::new(error))
+        if matches!(error, Error::TooManyVersions) { Self::Declined } else { Self::Failed(Box::new(error)) }
     }
 }
 
@@ -66,21 +62,21 @@ pub struct Reader<'a> {
     /// The number of the wanted index, and of the one that is read. They differ until the former is built.
     wanted: usize,
     number: usize,
-    rows: Arc<Tree>,
-    /// The tree that is walked, if that isn't `rows`.
-    index: Option<Arc<Tree>>,
-    /// The replaced records, if the snapshot is older than rows in the file. Each entry is then compared with its row.
-    undo: Option<Arc<Tree>>,
+    rows: &'a Tree,
+    /// The tree that is walked.
+    index: &'a Tree,
     /// Holds a row whose record has an earlier shape.
     scratch: RefCell<Vec<u8>>,
     entries: Cell<usize>,
     lookups: Cell<usize>,
+    /// The tombstones among the entries.
+    tombstones: Cell<usize>,
 }
 
 impl Store {
     /// Runs `read` on an index. Returns `None` if the snapshot is too old or the read too expensive.
     ///
-    /// Flushes wait for `read`, and it may be abandoned at any read of the file (see `page_waits.rs`).
+    /// The table's flushes wait for `read`, and any read of a block may end it (see `runs/page_waits.rs`).
     pub fn read<T>(
         &self,
         table: &Table,
@@ -92,30 +88,36 @@ impl Store {
         if table.data.is_loading.load(SeqCst) {
             return Ok(None);
         }
-        let (snapshot, earlier_pages) = (self.get_snapshot(), page_waits::PAGES_READ.get());
+        let (trees, earlier_pages) = (table.data.trees.get(), page_waits::PAGES_READ.get());
         run_read(|| {
             let mut recent = Recent { table, lsn, is_empty: false };
-            // The lock's checks follow the snapshot, which then has all of this definition's trees.
-            let (is_empty, is_old) = recent.lock().map(|it| (it.rows.is_empty(), lsn < it.undo.lsn))?;
+            // The lock's checks follow the trees, which then are all that this definition has.
+            let is_empty = recent.lock()?.rows.is_empty();
             recent.is_empty = is_empty;
-            let (id, rows) = (table.locate(number), snapshot.tree(table.locate(0))?);
-            let (index, undo) = if is_old {
-                let entries = snapshot.tree(id)?.unite(&*snapshot.tree(undo::locate_entries(id))?);
-                (Some(Arc::new(entries)), Some(snapshot.tree(undo::locate_records(id.0))?))
-            } else {
-                ((number > 0).then(|| snapshot.tree(id)).transpose()?, None)
-            };
-            let (definition, (scratch, entries, lookups)) = (&table.definition, Default::default());
-            let reader = Reader { definition, recent, wanted, number, rows, index, undo, scratch, entries, lookups };
-            let (result, pages) = (read(&reader)?, page_waits::PAGES_READ.get() - earlier_pages);
+            let (rows, index) = (trees.get(0), trees.get(table.definition.get_index_id(number)));
+            let (definition, (scratch, entries, lookups, tombstones)) = (&table.definition, Default::default());
+            let reader =
+                Reader { definition, recent, wanted, number, rows, index, scratch, entries, lookups, tombstones };
+            let result = read(&reader);
+            if reader.tombstones.get() > MAX_TOMBSTONES {
+                self.drop_old_versions(table, lsn);
+            }
+            let (result, pages) = (result?, page_waits::PAGES_READ.get() - earlier_pages);
             Ok((result, ScanCost { entries: reader.entries.get(), lookups: reader.lookups.get(), pages }))
         })
+    }
+
+    /// Leaves the snapshots before `lsn` to DuckDB if the runs keep versions for them, so that merges can drop tombstones.
+    #[cold]
+    fn drop_old_versions(&self, table: &Table, lsn: Lsn) {
+        table.data.memtable.write().unwrap().release_old_versions(lsn);
+        self.request_merge(table);
     }
 }
 
 /// Runs a read on behalf of a statement. Returns `None` if it declines.
 pub(super) fn run_read<T>(read: impl FnOnce() -> Read<T>) -> Result<Option<T>> {
-    match page_waits::catch_miss(read)? {
+    match read() {
         Ok(result) => Ok(Some(result)),
         Err(Stop::Declined) => Ok(None),
         Err(Stop::Failed(error)) => Err(*error),
@@ -149,10 +151,8 @@ impl Reader<'_> {
             },
             KeyRange::Between(low, high) if low >= high => Ok(true),
             KeyRange::Between(low, high) if self.number == 0 => {
-                self.recent.merge(0, self.get_index(), low..high, backwards, |key, recent, stored| {
-                    if self.undo.is_some() && recent.is_none() {
-                        return self.look_up(key, |record| visit_record(key, record));
-                    }
+                self.recent.merge(0, self.rows, low..high, backwards, |key, recent, stored| {
+                    self.tombstones.update(|count| count + usize::from(recent.or(stored).is_none()));
                     visit_record(key, recent.or(stored).map_or(Record::TOMBSTONE, Record))
                 })
             }
@@ -165,10 +165,6 @@ impl Reader<'_> {
     pub fn is_ambiguous(&self) -> bool {
         let schema = &self.definition.schema;
         schema.is_ambiguous(self.number) || schema.is_ambiguous(self.wanted)
-    }
-
-    fn get_index(&self) -> &Tree {
-        self.index.as_ref().unwrap_or(&self.rows)
     }
 
     /// Passes an entry's encoded row to `accept`.
@@ -195,13 +191,8 @@ impl Reader<'_> {
 
     fn look_up<T>(&self, key: &[u8], accept: impl FnOnce(Record) -> Read<T>) -> Read<T> {
         self.lookups.update(|count| count + 1);
-        if let Some(records) = &self.undo
-            && let Some(record) = undo::find_record(records, key, self.recent.lsn)?
-        {
-            return accept(Record(&record));
-        }
-        let stored = self.rows.get(key)?;
-        accept(stored.as_ref().map_or(Record::TOMBSTONE, |record| Record(record.value())))
+        let stored = self.rows.get(key, self.recent.lsn)?;
+        accept(stored.as_ref().map_or(Record::TOMBSTONE, |record| Record(record.get_value())))
     }
 
     fn walk_index(
@@ -210,21 +201,18 @@ impl Reader<'_> {
         backwards: bool,
         mut visit: impl FnMut(&Entry) -> Read<bool>,
     ) -> Read<bool> {
-        self.recent.merge(self.number, self.get_index(), range, backwards, |bytes, _, stored| {
+        self.recent.merge(self.number, self.index, range, backwards, |bytes, _, stored| {
             let (index_key, key) = split_entry(bytes);
-            let record = self.recent.find_record(key)?;
             self.count_entries(1)?;
-            if record.is_none() && self.undo.is_none() {
+            let Some(record) = self.recent.find_record(key)? else {
+                self.tombstones.update(|count| count + usize::from(stored.is_none()));
                 return Ok(stored.is_none() || visit(&Entry { bytes, key, content: Content::Unread })?);
-            }
-            let mut verify = |record: Record| {
-                if self.definition.schema.get_splitter(self.number).is_some() {
-                    self.count_entries(record.0.len() / RECORD_BYTES_PER_ENTRY)?;
-                }
-                let is_valid = self.definition.has_index_key(record, self.number, index_key);
-                Ok(!is_valid || visit(&Entry { bytes, key, content: Content::Record(record) })?)
             };
-            if let Some(record) = record { verify(Record(&record)) } else { self.look_up(key, verify) }
+            if self.definition.schema.get_splitter(self.number).is_some() {
+                self.count_entries(record.len() / RECORD_BYTES_PER_ENTRY)?;
+            }
+            let is_valid = self.definition.has_index_key(Record(&record), self.number, index_key);
+            Ok(!is_valid || visit(&Entry { bytes, key, content: Content::Record(Record(&record)) })?)
         })
     }
 

@@ -9,8 +9,9 @@ use super::Table;
 use super::memtable::{Memtable, find_visible};
 use super::reader::{Read, Stop};
 use super::record::Bytes;
-use super::trees::Tree;
 use crate::base::ids::Lsn;
+use crate::runs::file::Access;
+use crate::runs::tree::{Tree, Walk};
 use crate::values::inline_key::InlineKey;
 
 /// A walk copies this many keys at first, and then twice as many each time, up to the second number.
@@ -31,8 +32,7 @@ impl Recent<'_> {
     /// Declines once the memtable may lack a version that the snapshot needs.
     pub fn lock(&self) -> Read<RwLockReadGuard<'_, Memtable>> {
         let memtable = self.table.data.memtable.read().unwrap();
-        let is_served = self.lsn >= memtable.min_lsn && memtable.ingested_lsn.is_none_or(|lsn| self.lsn < lsn);
-        if is_served && self.table.is_current() { Ok(memtable) } else { Err(Stop::Declined) }
+        if self.lsn >= memtable.min_lsn && self.table.is_current() { Ok(memtable) } else { Err(Stop::Declined) }
     }
 
     /// Returns the record of a row, unless the snapshot sees the one in the file.
@@ -42,6 +42,8 @@ impl Recent<'_> {
     }
 
     /// Visits each key in `range` of an index once, with its record here and its value in `tree`, while `visit` agrees.
+    ///
+    /// A key that the tree has deleted may come with neither.
     pub fn merge(
         &self,
         number: usize,
@@ -56,8 +58,15 @@ impl Recent<'_> {
             cursor.fill(None)?;
         }
         let earlier = if backwards { Ordering::Greater } else { Ordering::Less };
+        let (codec, [mut start, mut end, mut entry]) =
+            (self.table.definition.get_codec(number), [const { Vec::new() }; 3]);
+        let range = match codec {
+            Some(codec) => codec.encode(range.start, &mut start)..codec.encode(range.end, &mut end),
+            None => range,
+        };
         let mut goes_on =
-            tree.walk_entries(self.table.definition.get_codec(number), range, backwards, |key, value| {
+            tree.walk(&Walk { range, backwards, lsn: self.lsn, access: Access::Search }, |key, value| {
+                let key = codec.map_or(key, |codec| codec.decode(key, &mut entry));
                 let mut same = None;
                 while let Some((other, record)) = cursor.items.front_mut() {
                     match (**other).cmp(key) {
@@ -68,7 +77,7 @@ impl Recent<'_> {
                     }
                     cursor.advance()?;
                 }
-                visit(key, same.as_deref(), Some(value))
+                visit(key, same.as_deref(), value)
             })?;
         while let Some((key, record)) = cursor.items.front().filter(|_| goes_on) {
             goes_on = visit(key, record.as_deref(), None)?;

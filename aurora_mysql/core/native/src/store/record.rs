@@ -21,8 +21,6 @@ use crate::values::{Kind, MAX_ROW_BYTES, Value, Values};
 
 const DELETED: u8 = 1;
 const OVERSIZED: u8 = 2;
-/// The record comes from the table's initial load, not from a commit.
-const LOADED: u8 = 4;
 const KEY_LIST: u16 = u16::MAX;
 
 pub type Bytes = Arc<[u8]>;
@@ -38,10 +36,6 @@ impl<'a> Record<'a> {
 
     pub fn is_deleted(self) -> bool {
         self.0[0] & DELETED != 0
-    }
-
-    pub fn is_loaded(self) -> bool {
-        self.0[0] & LOADED != 0
     }
 
     pub fn is_oversized(self) -> bool {
@@ -259,7 +253,7 @@ impl Schema {
     }
 
     /// Appends a row's primary key and then its record, and returns the length of the key.
-    pub fn encode(&self, values: &[Value], shape: u8, is_loaded: bool, out: &mut Vec<u8>) -> Result<usize> {
+    pub fn encode(&self, values: &[Value], shape: u8, out: &mut Vec<u8>) -> Result<usize> {
         if values.len() != self.kinds.len() {
             return Err(Error::Unstorable("a row has the wrong number of columns"));
         }
@@ -268,7 +262,7 @@ impl Schema {
         self.append_key(out, 0, pick(0))?;
         let (key_bytes, flags_at) = (measure_key(&out[key_start..])?, out.len());
         let count = u8::try_from(self.indexes.len() - 1).map_err(|_| Error::Unstorable("it has too many indexes"))?;
-        out.extend([if is_loaded { LOADED } else { 0 }, shape, count]);
+        out.extend([0, shape, count]);
         for index in 1..self.indexes.len() {
             let Some(splitter) = self.get_splitter(index) else {
                 append_framed(out, |out| self.append_key(out, index, pick(index)))?;

@@ -1,12 +1,12 @@
 //! Counts a table's newest rows, for the ranking of full-text searches.
 //!
 //! A commit doesn't read the file, so it takes a key that is new to the memtable for a new row. The next count corrects
-//! that. Rows that were deleted while the table was being loaded still count.
+//! that.
 
-use super::page_waits::catch_miss;
 use super::record::Record;
 use super::{Store, Table};
 use crate::base::error::Result;
+use crate::runs::NEWEST;
 use crate::values::inline_key::InlineKey;
 
 pub struct RowCount {
@@ -31,14 +31,13 @@ impl Store {
         }
         loop {
             // The file is read without the memtable's lock. The result counts only if no flush has come in between.
-            let snapshot = self.get_snapshot();
-            let tree = catch_miss(|| snapshot.tree(table.locate(0)))??;
-            let is_current = || std::sync::Arc::ptr_eq(&snapshot, &self.get_snapshot());
+            let trees = table.data.trees.get();
+            let (tree, is_current) = (trees.get(0), || std::sync::Arc::ptr_eq(&trees, &table.data.trees.get()));
             let mut guard = table.data.memtable.write().unwrap();
             if !is_current() {
                 continue;
             }
-            let (memtable, stored_rows) = (&mut *guard, tree.count_keys()?);
+            let (memtable, stored_rows) = (&mut *guard, tree.count_keys());
             let count = memtable.count.get_or_insert_with(|| {
                 let mut count = RowCount { rows: stored_rows as i64, unchecked: Vec::new() };
                 for (key, versions) in &memtable.rows {
@@ -48,7 +47,7 @@ impl Store {
             });
             let Some(key) = count.unchecked.last().cloned() else { return Ok(count.rows.max(0).cast_unsigned()) };
             drop(guard);
-            let is_stored = catch_miss(|| tree.get(&key).map(|record| record.is_some()))??;
+            let is_stored = tree.get(&key, NEWEST)?.is_some();
             if let Some(count) = &mut table.data.memtable.write().unwrap().count
                 && let Some(at) = count.unchecked.iter().rposition(|other| *other == key).filter(|_| is_current())
             {

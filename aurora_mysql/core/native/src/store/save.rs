@@ -1,29 +1,30 @@
 //! Saves the store's state for the next process, and opens that state again.
 //!
-//! A save runs between two flushes, when the indexes match the rows. It also stores each memtable's newest versions, so it
-//! needs no flush, and an old snapshot can't hold it back. A saved table has every commit up to the LSN that Python has
-//! noted for it, and may have rows of commits up to the store's position. Applying those commits again is harmless.
+//! A save takes its state between two flushes. It also stores each memtable's newest versions, so it needs no flush, and an
+//! old snapshot can't hold it back. A saved table has every commit up to the LSN that Python has noted for it, and may have
+//! rows of commits up to the store's position. Applying those commits again is harmless.
 
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, Mutex, Once, Weak};
 
-use redb::{Durability, ReadableTable, WriteTransaction};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::definition::{Definition, History};
-use super::file::EncryptedFile;
-use super::partitions::{DROPPED, TreeId};
+use super::definition::{Definition, History, IndexId};
 use super::record::Schema;
-use super::writer::append;
+use super::trees::Trees;
 use super::{Store, Table};
 use crate::base::error::{Error, Result};
 use crate::base::ids::Lsn;
 use crate::context::panics;
-
-/// The first tree has a `Summary` under the empty key, and Python's note on each table under the table's number. The
-/// second has the memtables' records, under that number and their primary keys.
-const CATALOG: &str = "catalog";
-const RECENT: &str = "recent";
+use crate::runs::cipher::Salt;
+use crate::runs::file::{Access, Descriptor, File, FilterKind};
+use crate::runs::local_file::{Extents, LocalFile, Location};
+use crate::runs::tree::{Effect, Run, Tree, Walk};
+use crate::runs::writer::{Options, RunWriter};
+use crate::runs::{NEWEST, OLDEST};
 
 /// Identifies a commit, and with it the history up to there.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
@@ -32,111 +33,167 @@ pub struct Position {
     pub commit_time_us: u64,
 }
 
+type StoredFiles = Vec<(Descriptor, Location)>;
+
+/// It is the only value in a run of its own, which the header names.
 #[derive(Serialize, Deserialize)]
-struct Summary {
+struct Manifest {
     volume: String,
     position: Position,
-    tables: Vec<(u64, History)>,
-    #[serde(default)]
-    merges: Vec<(String, u64)>,
+    tables: Vec<StoredTable>,
+    /// A run of the memtables' records, under their tables' numbers and their primary keys.
+    recent: StoredFiles,
 }
 
-/// A table of the saved state. It is deleted unless it is opened before `finish_opening`.
+#[derive(Serialize, Deserialize)]
+struct StoredTable {
+    id: u64,
+    history: History,
+    note: Vec<u8>,
+    /// The runs of each tree, the newest first.
+    runs: Vec<(IndexId, Effect, StoredFiles)>,
+}
+
+/// Keeps the pages of the saved state from being reused.
+#[derive(Default)]
+pub struct SavedFiles {
+    trees: Vec<Arc<Extents>>,
+    /// The manifest and the memtables' records.
+    private: Vec<Arc<Extents>>,
+}
+
+/// A table of the saved state. The next save leaves it out unless it is opened.
 pub struct SavedTable {
     id: u64,
     history: History,
+    trees: Trees,
+    recent: Tree,
     pub note: Vec<u8>,
 }
 
 impl Store {
     /// Makes `tables` durable, each with a note. Returns false, having done nothing, if one has got a new definition.
     pub fn save(&self, volume: &str, tables: &[(Arc<Table>, Vec<u8>)], spares_disk: bool) -> Result<bool> {
-        let _writing = self.write_lock.lock();
-        let tables: Vec<_> = tables.iter().filter(|(table, _)| !table.data.is_dropped.load(SeqCst)).collect();
-        let recent: Vec<_> = tables.iter().map(|(table, _)| table.list_recent(Lsn(u64::MAX), Lsn(u64::MAX))).collect();
+        let _saving = self.save_lock.lock().unwrap();
+        self.file.set_spares_disk(spares_disk);
+        let writing = self.write_lock.lock();
+        let mut tables: Vec<_> = tables.iter().filter(|(table, _)| !table.data.is_dropped.load(SeqCst)).collect();
+        tables.sort_by_key(|(table, _)| table.data.id);
+        let recent: Vec<_> = tables.iter().map(|(table, _)| table.list_recent(NEWEST, NEWEST)).collect();
         // These two follow the records, so that they cover all of them.
         let position = *self.position.lock().unwrap();
         if !tables.iter().all(|(table, _)| table.is_current()) {
             return Ok(false);
         }
-        let histories = tables.iter().map(|(table, _)| (table.data.id, table.describe())).collect();
-        let merges = self.get_snapshot().partitions.list_merges();
-        let summary = Summary { volume: volume.into(), position, tables: histories, merges };
-        let mut catalog = vec![(Vec::new(), serde_json::to_vec(&summary).expect("a summary has only JSON's types"))];
-        catalog.extend(tables.iter().map(|(table, note)| (table.data.id.to_be_bytes().to_vec(), note.clone())));
-        let mut records = Vec::new();
-        for ((table, _), writes) in tables.iter().zip(recent) {
-            let prefix = table.data.id.to_be_bytes();
-            records.extend(writes.into_iter().map(|(key, version)| ([&prefix, &*key].concat(), version.record)));
+        let mut kept = SavedFiles::default();
+        let stored = tables.iter().map(|(table, note)| describe_table(table, note, &mut kept.trees)).collect();
+        drop(writing);
+        let mut writer = self.open_private_writer();
+        for ((table, _), versions) in tables.iter().zip(recent) {
+            for (key, version) in versions {
+                writer.push(&[&table.data.id.to_be_bytes(), &*key].concat(), OLDEST, Some(&version.record), false)?;
+            }
         }
-        let mut writer = self.begin_write()?;
-        writer.transaction.set_durability(Durability::Immediate)?;
-        writer.transaction.set_quick_repair(true);
-        replace_tree(&writer.transaction, CATALOG, catalog)?;
-        replace_tree(&writer.transaction, RECENT, records)?;
-        self.file.save(spares_disk, || self.publish(writer))?;
+        let recent = describe_files(&writer.take_files()?, &mut kept.private);
+        writer.push(
+            &[],
+            OLDEST,
+            Some(&encode(&Manifest { volume: volume.into(), position, tables: stored, recent })),
+            false,
+        )?;
+        let header = encode(&describe_files(&writer.take_files()?, &mut kept.private));
+        if let Err(error) = self.file.save(&header) {
+            // The file may have either state.
+            self.saved.lock().unwrap().private.extend(kept.trees.into_iter().chain(kept.private));
+            return Err(error);
+        }
+        *self.saved.lock().unwrap() = kept;
+        self.file.shrink()?;
         Ok(true)
     }
 
-    /// Returns the volume and the tables of the saved state, and continues at its position and with its merges.
-    pub fn read_saved(&self) -> Result<(String, Vec<SavedTable>)> {
-        let snapshot = self.get_snapshot();
-        let catalog = snapshot.open(CATALOG)?.ok_or_else(|| Error::Storage("it has no saved state".into()))?;
-        let read = |key: &[u8]| -> Result<_> {
-            Ok(catalog.get(key)?.ok_or_else(|| Error::Storage("its catalog is incomplete".into()))?.value().to_vec())
-        };
-        let summary: Summary =
-            serde_json::from_slice(&read(&[])?).map_err(|error| Error::Storage(error.to_string()))?;
-        *self.position.lock().unwrap() = summary.position;
-        self.resume_merges(&summary.merges)?;
-        let tables = summary.tables.into_iter().map(|(id, history)| {
-            self.next_table_id.fetch_max(id + 1, SeqCst);
-            Ok(SavedTable { id, history, note: read(&id.to_be_bytes())? })
-        });
-        Ok((summary.volume, tables.collect::<Result<_>>()?))
+    /// Returns the size of the replaced files that the saved state has, which the next save frees.
+    pub fn measure_unfreed_bytes(&self) -> u64 {
+        let saved = self.saved.lock().unwrap();
+        saved.trees.iter().filter(|it| Arc::strong_count(it) == 1).map(|extents| extents.location.size_bytes).sum()
     }
 
-    fn resume_merges(&self, merges: &[(String, u64)]) -> Result<()> {
-        let _writing = self.write_lock.lock();
-        let mut partitions = self.get_snapshot().partitions.clone();
-        for (name, target) in merges {
-            let (id, source) = TreeId::parse(name).ok_or_else(|| Error::Storage("its catalog is damaged".into()))?;
-            partitions.resume_merge(id, source, *target);
+    /// Erases the saved state if it has replaced files, and returns whether it had. A crash then loses the store.
+    pub(super) fn release_saved_state(&self) -> Result<bool> {
+        self.file.set_spares_disk(false);
+        let _saving = self.save_lock.lock().unwrap();
+        let frees_pages = self.measure_unfreed_bytes() > 0;
+        if frees_pages {
+            self.file.erase_saved_state()?;
+            *self.saved.lock().unwrap() = SavedFiles::default();
+            self.merge_steps.fetch_add(1, SeqCst);
         }
-        self.replace_snapshot(partitions)
+        Ok(frees_pages)
+    }
+
+    fn open_private_writer(&self) -> RunWriter {
+        RunWriter::new(
+            self.file.clone(),
+            Options { filter_kind: FilterKind::WholeKey, has_lsns: false, is_base: false },
+        )
+    }
+
+    /// Returns the volume and the tables of the saved state, and continues at its position.
+    pub fn read_saved(&self) -> Result<(String, Vec<SavedTable>)> {
+        // During a merge, two runs may have the same file.
+        let mut opened = BTreeMap::<Salt, Arc<File>>::new();
+        let mut open_run = |stored: StoredFiles, effect| {
+            let open = |(descriptor, location): (Descriptor, _)| match opened.entry(descriptor.salt) {
+                Entry::Occupied(known) => Ok(known.get().clone()),
+                Entry::Vacant(new) => {
+                    let file = File::open(descriptor, Extents::claim(self.file.clone(), location)?)?;
+                    self.saved.lock().unwrap().trees.push(file.extents.clone());
+                    Ok(new.insert(Arc::new(file)).clone())
+                }
+            };
+            Result::Ok(Run::new(stored.into_iter().map(open).collect::<Result<_>>()?, effect))
+        };
+        let make_tree = |run| Tree { runs: vec![run], filter_kind: FilterKind::WholeKey };
+        let root = make_tree(open_run(decode(&self.file.read_header()?)?, Effect::default())?);
+        let manifest: Manifest = decode(root.get(&[], NEWEST)?.as_ref().map_or(&[], |found| found.get_value()))?;
+        let (recent, mut tables) = (make_tree(open_run(manifest.recent, Effect::default())?), Vec::new());
+        let mut saved = self.saved.lock().unwrap();
+        saved.private = std::mem::take(&mut saved.trees);
+        drop(saved);
+        for StoredTable { id, history, note, runs } in manifest.tables {
+            let mut trees = Trees::default();
+            for (index, effect, files) in runs {
+                trees.get_mut(index).runs.push(open_run(files, effect)?);
+            }
+            self.next_table_id.fetch_max(id + 1, SeqCst);
+            tables.push(SavedTable { id, history, trees, recent: recent.clone(), note });
+        }
+        *self.position.lock().unwrap() = manifest.position;
+        Ok((manifest.volume, tables))
     }
 
     /// Opens a saved table. `finish_load` must say which snapshots may read it.
     pub fn open_table(&self, saved: &SavedTable, schema: Schema) -> Result<Arc<Table>> {
-        let table = self.register(Table::new(saved.id, Definition::new(schema, saved.history.clone())?, false));
-        let snapshot = self.get_snapshot();
         let (start, end, mut writes) = (saved.id.to_be_bytes(), (saved.id + 1).to_be_bytes(), Vec::new());
-        if let Some(recent) = snapshot.open(RECENT)? {
-            for entry in recent.range(&start[..]..&end[..])? {
-                let (key, record) = entry?;
-                writes.push((key.value()[start.len()..].into(), record.value().into()));
-            }
-        }
+        let walk = Walk { range: &start..&end, backwards: false, lsn: NEWEST, access: Access::Bypass };
+        saved.recent.walk(&walk, |key, record| {
+            writes.extend(record.map(|record| (key[start.len()..].into(), record.into())));
+            Result::Ok(true)
+        })?;
+        let table = Table::new(saved.id, Definition::new(schema, saved.history.clone())?, false);
+        // The snapshots for which the runs have kept old versions have ended with their process.
+        let runs = saved.trees.0.values().flat_map(|tree| &tree.runs);
+        table.raise_min_lsn(runs.map(|run| run.find_last_lsn()).max().unwrap_or_default());
+        table.data.trees.change(|trees| trees.clone_from(&saved.trees));
+        let table = self.register(table);
         self.apply(&table, writes, Lsn(0), Lsn(0));
+        self.request_merge(&table);
         Ok(table)
-    }
-
-    /// Deletes the trees that no open table has, such as those of a load that was interrupted.
-    pub fn finish_opening(&self) -> Result<()> {
-        let _writing = self.write_lock.lock();
-        let (mut writer, trees) = (self.begin_write()?, self.get_snapshot().list_trees()?);
-        for (tree @ TreeId(id, index), _) in trees.into_iter().filter(|it| it.0 != DROPPED) {
-            let table = self.tables.lock().unwrap().get(&id).cloned();
-            if table.is_none_or(|table| table.definition.list_index_ids().all(|kept| kept != index)) {
-                writer.delete(tree)?;
-            }
-        }
-        self.publish(writer)
     }
 
     /// Discards the saved state if a panic aborts the process. The state may be the cause, and would then end every later process.
     pub fn discard_on_panic(&self) {
-        static FILES: Mutex<Vec<Weak<EncryptedFile>>> = Mutex::new(Vec::new());
+        static FILES: Mutex<Vec<Weak<LocalFile>>> = Mutex::new(Vec::new());
         static HOOK: Once = Once::new();
         HOOK.call_once(|| {
             panics::run_before_abort(|| {
@@ -153,9 +210,23 @@ impl Store {
     }
 }
 
-fn replace_tree(transaction: &WriteTransaction, name: &str, mut all: Vec<(Vec<u8>, impl AsRef<[u8]>)>) -> Result<()> {
-    let definition = redb::TableDefinition::new(name);
-    transaction.delete_table(definition)?;
-    all.sort_by(|a, b| a.0.cmp(&b.0));
-    append(&mut transaction.open_table(definition)?, all.iter().map(|(key, value)| (&key[..], value.as_ref())))
+/// Adds the table's files to `kept`, which keeps their pages from being reused.
+fn describe_table(table: &Table, note: &[u8], kept: &mut Vec<Arc<Extents>>) -> StoredTable {
+    let trees = table.data.trees.get();
+    let runs = table.definition.list_index_ids().flat_map(|id| trees.get(id).runs.iter().map(move |run| (id, run)));
+    let runs = runs.map(|(id, run)| (id, run.effect, describe_files(&run.files, kept))).collect();
+    StoredTable { id: table.data.id, history: table.describe(), note: note.to_vec(), runs }
+}
+
+fn describe_files(files: &[Arc<File>], kept: &mut Vec<Arc<Extents>>) -> StoredFiles {
+    kept.extend(files.iter().map(|file| file.extents.clone()));
+    files.iter().map(|file| (file.descriptor.clone(), file.extents.location.clone())).collect()
+}
+
+fn encode(value: &impl Serialize) -> Vec<u8> {
+    postcard::to_allocvec(value).expect("a manifest has only types with a known length")
+}
+
+fn decode<T: DeserializeOwned>(data: &[u8]) -> Result<T> {
+    postcard::from_bytes(data).map_err(|error| Error::Storage(format!("its manifest is damaged: {error}")))
 }

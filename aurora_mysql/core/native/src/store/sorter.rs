@@ -1,4 +1,4 @@
-//! Sorts more rows or index entries than fit in memory. Adding them to a tree in any other order is over ten times as slow.
+//! Sorts more rows or index entries than fit in memory.
 
 use std::cmp::Reverse;
 use std::collections::binary_heap::PeekMut;
@@ -19,7 +19,7 @@ const MAX_MERGED_RUNS: usize = if cfg!(test) { 4 } else { 256 };
 const FREED_BYTES: u64 = 2 << 20;
 
 /// The places of a run's blocks, which are adjacent in the file.
-pub type Run = VecDeque<Range<u64>>;
+pub type SpilledRun = VecDeque<Range<u64>>;
 
 pub struct Sorter(Arc<SpillFile>);
 
@@ -29,7 +29,7 @@ impl Sorter {
     }
 
     /// Moves a buffer's pairs to the file, in order.
-    pub fn spill(&self, buffer: &mut EntryBuffer) -> Result<Run> {
+    pub fn spill(&self, buffer: &mut EntryBuffer) -> Result<SpilledRun> {
         let (mut run, mut block) = Default::default();
         buffer.sort().list_pairs().try_for_each(|(key, value)| self.push(&mut run, &mut block, key, value))?;
         buffer.clear();
@@ -37,7 +37,7 @@ impl Sorter {
     }
 
     /// Passes the pairs of `runs` to `accept` in order, until that returns false.
-    pub fn merge(&self, mut runs: Vec<Run>, accept: impl FnMut(&[u8], &[u8]) -> Result<bool>) -> Result<()> {
+    pub fn merge(&self, mut runs: Vec<SpilledRun>, accept: impl FnMut(&[u8], &[u8]) -> Result<bool>) -> Result<()> {
         while runs.len() > MAX_MERGED_RUNS {
             let (mut run, mut block) = Default::default();
             let copy = |key: &[u8], value: &[u8]| self.push(&mut run, &mut block, key, value).map(|()| true);
@@ -48,7 +48,7 @@ impl Sorter {
         self.merge_once(runs, accept)
     }
 
-    fn merge_once(&self, runs: Vec<Run>, mut accept: impl FnMut(&[u8], &[u8]) -> Result<bool>) -> Result<()> {
+    fn merge_once(&self, runs: Vec<SpilledRun>, mut accept: impl FnMut(&[u8], &[u8]) -> Result<bool>) -> Result<()> {
         let mut heads = BinaryHeap::new();
         for rest in runs {
             let freed_to = rest.front().map_or(0, |first| first.start);
@@ -68,7 +68,7 @@ impl Sorter {
         Ok(())
     }
 
-    fn push(&self, run: &mut Run, block: &mut Vec<u8>, key: &[u8], value: &[u8]) -> Result<()> {
+    fn push(&self, run: &mut SpilledRun, block: &mut Vec<u8>, key: &[u8], value: &[u8]) -> Result<()> {
         for part in [key, value] {
             block.extend((part.len() as u32).to_le_bytes());
             block.extend_from_slice(part);
@@ -76,7 +76,7 @@ impl Sorter {
         if block.len() < BLOCK_BYTES { Ok(()) } else { self.write(run, block) }
     }
 
-    fn write(&self, run: &mut Run, block: &mut Vec<u8>) -> Result<()> {
+    fn write(&self, run: &mut SpilledRun, block: &mut Vec<u8>) -> Result<()> {
         if !block.is_empty() {
             run.push_back(self.0.append(block).map_err(|_| UNUSABLE)?);
             block.clear();
@@ -113,7 +113,7 @@ struct Head {
     key: Range<usize>,
     value: Range<usize>,
     block: Vec<u8>,
-    rest: Run,
+    rest: SpilledRun,
     freed_to: u64,
 }
 

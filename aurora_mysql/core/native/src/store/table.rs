@@ -1,6 +1,5 @@
 //! A table in the store. Its rows outlive its definitions.
 
-use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -8,13 +7,11 @@ use std::sync::{Arc, Mutex, RwLock};
 use std::time::Instant;
 
 use super::Store;
-use super::bulk_writes::BulkWrites;
 use super::definition::{Definition, History, IndexId};
 use super::estimates::EstimateCache;
 use super::memtable::{Memtable, Version};
-use super::partitions::TreeId;
 use super::record::{Record, Schema};
-use crate::base::bloom::BloomFilter;
+use super::trees::CurrentTrees;
 use crate::base::error::Result;
 use crate::base::ids::Lsn;
 use crate::values::inline_key::InlineKey;
@@ -26,12 +23,12 @@ pub struct TableData {
     /// The table's number in the file.
     pub id: u64,
     pub memtable: RwLock<Memtable>,
-    /// The next flush deletes the trees of these indexes, which a schema change has removed.
-    pub dropped_trees: Mutex<Vec<IndexId>>,
+    pub trees: CurrentTrees,
+    /// When a flush last added runs.
+    pub written_at: Mutex<Instant>,
     pub is_loading: AtomicBool,
     pub is_dropped: AtomicBool,
     has_oversized_rows: AtomicBool,
-    pub bulk_writes: Mutex<BulkWrites>,
 }
 
 /// One definition of a table. It can't be read once a later one has replaced it.
@@ -40,9 +37,6 @@ pub struct Table {
     pub definition: Definition,
     /// The indexes that scans must not use yet.
     pub(super) unbuilt: RwLock<BTreeSet<IndexId>>,
-    /// While an index is being filled, the primary keys that flushes have written. Those flushes write all of
-    /// their entries, and the filler checks its own, so the index has no outdated entry, and a search need not read rows.
-    pub(super) flushed_keys: Mutex<Option<OnceCell<BloomFilter>>>,
     is_replaced: AtomicBool,
     pub(super) estimates: EstimateCache,
 }
@@ -50,24 +44,15 @@ pub struct Table {
 impl Table {
     pub(super) fn new(id: u64, definition: Definition, is_loading: bool) -> Self {
         let memtable = RwLock::new(Memtable::new(definition.history.list_index_ids()));
-        let (dropped_trees, is_dropped, bulk_writes) = Default::default();
+        let (trees, written_at, is_dropped) = (CurrentTrees::default(), Instant::now().into(), false.into());
         let (is_loading, has_oversized_rows) = (is_loading.into(), definition.history.has_oversized_rows.into());
-        let data = TableData { id, memtable, dropped_trees, is_loading, is_dropped, has_oversized_rows, bulk_writes };
+        let data = TableData { id, memtable, trees, written_at, is_loading, is_dropped, has_oversized_rows };
         Self::over(Arc::new(data), definition)
     }
 
     fn over(data: Arc<TableData>, definition: Definition) -> Self {
-        let unbuilt = definition.history.unbuilt.clone();
-        let is_unfilled = |id| data.is_loading.load(SeqCst) || unbuilt.contains(&id);
-        let flushed_keys = definition.list_index_ids().skip(1).any(is_unfilled).then(OnceCell::new).into();
-        Self {
-            data,
-            unbuilt: unbuilt.into(),
-            flushed_keys,
-            definition,
-            is_replaced: false.into(),
-            estimates: EstimateCache::default(),
-        }
+        let unbuilt = definition.history.unbuilt.clone().into();
+        Self { data, unbuilt, definition, is_replaced: false.into(), estimates: EstimateCache::default() }
     }
 
     /// Returns the next definition of the same rows, which snapshots from `lsn` on may read.
@@ -101,15 +86,6 @@ impl Table {
         if record.is_oversized() {
             self.data.has_oversized_rows.store(true, SeqCst);
         }
-    }
-
-    /// Announces the rows of a bulk write, for which the table's trees may get partitions.
-    pub fn expect_bulk_rows(&self, rows: usize) {
-        self.data.bulk_writes.lock().unwrap().announce(rows, Instant::now());
-    }
-
-    pub(super) fn locate(&self, number: usize) -> TreeId {
-        TreeId(self.data.id, self.definition.get_index_id(number))
     }
 
     pub fn is_built(&self, number: usize) -> bool {

@@ -148,6 +148,8 @@ fn append_decimal(key: &mut Vec<u8>, text: &[u8]) {
 
 /// Returns the first `count` encoded values of a key, unless it has fewer.
 #[inline]
+///
+/// The stored filters of secondary indexes have hashes of the first column, so a change needs a new `FILE_VERSION`.
 pub fn take_prefix(key: &[u8], count: usize) -> Option<&[u8]> {
     key.get(..(0..count).try_fold(0, |end, _| Some(end + measure_value(key.get(end..)?)?))?)
 }

@@ -1,6 +1,6 @@
 //! Column values, and the encoding of a row as a sequence of tagged values.
 //!
-//! The row store's file has encoded rows, so a change to the encoding needs a new `store::cipher::FORMAT_VERSION`.
+//! The row store's file has encoded rows, so a change to the encoding needs a new `runs::header::FORMAT_VERSION`.
 
 pub mod columns;
 pub mod decimal;

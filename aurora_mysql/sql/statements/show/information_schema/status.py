@@ -44,7 +44,7 @@ def _engine_status(engine: Engine) -> dict[str, int]:
     total_pages, used_pages = engine.options.row_store_bytes // _PAGE_BYTES, store.file.memory_bytes // _PAGE_BYTES
     return {
         "Innodb_page_size": _PAGE_BYTES,
-        "Aurora_row_store_unmerged_partitions": store.file.unmerged_partitions,
+        "Aurora_row_store_unmerged_partitions": store.file.unmerged_runs,
         "Innodb_buffer_pool_bytes_data": store.file.memory_bytes,
         "Innodb_buffer_pool_pages_total": total_pages,
         "Innodb_buffer_pool_pages_data": used_pages,

@@ -1,0 +1,286 @@
+//! Reads one file of a run. docs/internals/formats.md specifies the format.
+//!
+//! A *root* block lists the file's *index* blocks and their Bloom filters, and each index block lists *data* blocks. Both
+//! name a block by its last key. The file's `Descriptor` is stored outside it, in a manifest.
+
+use std::borrow::Cow;
+use std::cmp::Ordering::{Greater, Less};
+use std::ops::Range;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, OnceLock};
+
+use sbbf_rs_safe::Filter;
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::block::{BLOCK_BYTES, Block, compare};
+use super::cache::Cached;
+use super::cipher::{Key, Salt, decompress};
+use super::local_file::Extents;
+use super::page_waits::PAGES_READ;
+use crate::base::error::{Error, Result};
+use crate::base::ids::Lsn;
+use crate::values::key;
+
+pub const FILE_VERSION: u32 = 1;
+pub(super) const KEY_PURPOSE: &str = "run";
+pub(super) const MAX_BLOCK_BYTES: usize = 1 << 30;
+/// Every read needs its file's root, so one of up to this size stays outside the cache. Only long keys give a larger one.
+pub(super) const MAX_PINNED_BYTES: usize = 2 * BLOCK_BYTES;
+pub(super) const POINTER_BYTES: usize = 16;
+
+/// Says where a block is.
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+pub struct Pointer {
+    /// Counts the file's blocks.
+    pub number: u32,
+    pub offset: u32,
+    pub stored_bytes: u32,
+    pub plain_bytes: u32,
+}
+
+impl Pointer {
+    pub(super) fn encode(self) -> [u8; POINTER_BYTES] {
+        let words = [self.number, self.offset, self.stored_bytes, self.plain_bytes].map(u32::to_le_bytes);
+        words.as_flattened().try_into().expect("a pointer has four words")
+    }
+
+    /// Returns one of the pointers in the value of a block's entry.
+    #[inline]
+    pub(super) fn decode(block: &Block, at: usize, position: usize) -> Result<Self> {
+        let bytes = block.get_value(at).and_then(|value| value.as_chunks::<POINTER_BYTES>().0.get(position));
+        let words = bytes.ok_or_else(|| Error::Storage("an index block is damaged".into()))?.as_chunks().0;
+        let [number, offset, stored_bytes, plain_bytes] = std::array::from_fn(|at| u32::from_le_bytes(words[at]));
+        Ok(Self { number, offset, stored_bytes, plain_bytes })
+    }
+}
+
+/// What the Bloom filters of a tree have of each key.
+#[derive(Clone, Copy)]
+pub enum FilterKind {
+    WholeKey,
+    FirstColumn,
+}
+
+impl FilterKind {
+    pub fn hash(self, key: &[u8]) -> u64 {
+        xxh3_64(match self {
+            Self::WholeKey => key,
+            Self::FirstColumn => key::take_prefix(key, 1).unwrap_or(key),
+        })
+    }
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct Descriptor {
+    pub version: u32,
+    /// It is random, so it also names the file.
+    pub salt: Salt,
+    pub first_key: Vec<u8>,
+    pub last_key: Vec<u8>,
+    /// Each key in the blocks is followed by its version's LSN. Otherwise all entries have `last_lsn`.
+    pub has_lsns: bool,
+    pub last_lsn: u64,
+    pub has_tombstones: bool,
+    /// The size of the data blocks before compression.
+    pub plain_bytes: u64,
+    /// This is the last block.
+    pub root: Pointer,
+}
+
+/// How a read uses the cache.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Access {
+    Search,
+    /// The next block of a range.
+    Scan,
+    /// A scan that leaves the cache as it is.
+    Bypass,
+}
+
+/// The place before the first entry that has a greater key, or this key and an LSN below `end_lsn`.
+#[derive(Clone, Copy)]
+pub struct Target<'a> {
+    pub key: &'a [u8],
+    pub end_lsn: u64,
+}
+
+impl<'a> Target<'a> {
+    pub fn before(key: &'a [u8]) -> Self {
+        Self { key, end_lsn: u64::MAX }
+    }
+
+    pub fn after(key: &'a [u8]) -> Self {
+        Self { key, end_lsn: 0 }
+    }
+
+    /// The place of the newest version that a read at `lsn` sees.
+    pub fn at(key: &'a [u8], lsn: Lsn) -> Self {
+        Self { key, end_lsn: lsn.0.saturating_add(1) }
+    }
+}
+
+/// Returns the key and the LSN of an entry in a file that `has_lsns`.
+#[inline]
+pub(super) fn split_lsn(stored: &[u8]) -> (&[u8], u64) {
+    stored.split_last_chunk().map_or((stored, 0), |(key, lsn)| (key, u64::from_le_bytes(*lsn)))
+}
+
+pub struct File {
+    pub descriptor: Descriptor,
+    /// The saved state keeps these after the file was dropped.
+    pub extents: Arc<Extents>,
+    number: u64,
+    key: OnceLock<Key>,
+    root: OnceLock<Block>,
+}
+
+impl File {
+    /// `number` is from `assign_file_number`.
+    pub(super) fn new(descriptor: Descriptor, extents: Extents, number: u64, root: Option<Block>) -> Self {
+        let root = root.map_or_else(OnceLock::new, OnceLock::from);
+        Self { descriptor, extents: Arc::new(extents), number, key: OnceLock::new(), root }
+    }
+
+    pub fn open(descriptor: Descriptor, extents: Extents) -> Result<Self> {
+        if descriptor.version != FILE_VERSION {
+            return Err(Error::Storage(format!("a run has format {}, not {FILE_VERSION}", descriptor.version)));
+        }
+        let number = extents.local.assign_file_number();
+        Ok(Self::new(descriptor, extents, number, None))
+    }
+
+    pub fn stored_bytes(&self) -> u64 {
+        self.extents.location.size_bytes
+    }
+
+    /// Returns the number of a block's entries before `target`. Unless the file `has_lsns`, only the key counts.
+    #[inline]
+    pub(super) fn search(&self, block: &Block, target: Target) -> usize {
+        if !self.descriptor.has_lsns {
+            return block.search(|key| compare(key, target.key) == Less);
+        }
+        block.search(|stored| {
+            let (key, lsn) = split_lsn(stored);
+            compare(key, target.key).then(if lsn >= target.end_lsn { Less } else { Greater }) == Less
+        })
+    }
+
+    /// Returns false if the filter for the first entry from `key` on lacks `hash`, or there is no such entry.
+    #[inline]
+    pub(super) fn may_have(&self, key: &[u8], hash: u64) -> Result<bool> {
+        let root = &*self.read_root()?;
+        let at = self.search(root, Target::before(key));
+        Ok(at < root.len() && self.read_filter(Pointer::decode(root, at, 1)?)?.contains_hash(hash))
+    }
+
+    /// Finds the version of a key that a read at `lsn` sees. Unless the key `is_likely`, a filter is asked first.
+    #[inline]
+    pub(super) fn find(&self, key: &[u8], lsn: Lsn, hash: u64, is_likely: bool) -> Result<Option<(Block, usize)>> {
+        let (root, target) = (&*self.read_root()?, Target::at(key, lsn));
+        let at = self.search(root, target);
+        if at == root.len() || !self.descriptor.has_lsns && self.descriptor.last_lsn > lsn.0 {
+            return Ok(None);
+        }
+        // A likely key needs the filter only to save a read of the disk.
+        let mut is_checked = false;
+        let mut descend = |parent: &Block, place| {
+            let pointer = Pointer::decode(parent, place, 0)?;
+            let cached = (is_likely && !is_checked).then(|| self.get_cached(pointer, Access::Search)).flatten();
+            let needs_check = cached.is_none() && !std::mem::replace(&mut is_checked, true);
+            if needs_check && !self.read_filter(Pointer::decode(root, at, 1)?)?.contains_hash(hash) {
+                return Ok(None);
+            }
+            let block = cached.map_or_else(|| self.read_block(pointer, Access::Search).map(|read| read.0), Ok)?;
+            self.search_child(&block, target).map(|place| Some((block, place)))
+        };
+        let Some((index, place)) = descend(root, at)? else { return Ok(None) };
+        Ok(descend(&index, place)?.filter(|(block, place)| {
+            let stored = block.get_key(*place);
+            key == if self.descriptor.has_lsns { split_lsn(stored).0 } else { stored }
+        }))
+    }
+
+    /// Like `search`, for a block whose last entry follows `target` according to its parent.
+    #[inline]
+    pub(super) fn search_child(&self, block: &Block, target: Target) -> Result<usize> {
+        let at = self.search(block, target);
+        if at < block.len() { Ok(at) } else { Err(Error::Storage("a run's index is wrong".into())) }
+    }
+
+    #[inline]
+    pub(super) fn read_root(&self) -> Result<Cow<'_, Block>> {
+        if let Some(root) = self.root.get() {
+            return Ok(Cow::Borrowed(root));
+        }
+        if self.descriptor.root.plain_bytes as usize > MAX_PINNED_BYTES {
+            return Ok(Cow::Owned(self.read_block(self.descriptor.root, Access::Search)?.0));
+        }
+        let root = self.read_block(self.descriptor.root, Access::Bypass)?.0;
+        Ok(Cow::Borrowed(self.root.get_or_init(|| root)))
+    }
+
+    /// Reads the filters for a range of keys into the cache.
+    pub(super) fn prefetch_filters(&self, range: &Range<&[u8]>) -> Result<()> {
+        let root = &*self.read_root()?;
+        let [first, last] = [range.start, range.end].map(|key| self.search(root, Target::before(key)));
+        (first..root.len().min(last + 1)).try_for_each(|at| self.read_filter(Pointer::decode(root, at, 1)?).map(drop))
+    }
+
+    #[inline]
+    fn get_cached(&self, pointer: Pointer, access: Access) -> Option<Block> {
+        let (cache, id) = (&self.extents.local.cache, (self.number, pointer.number));
+        match if access == Access::Bypass { cache.peek(&id) } else { cache.get(&id) } {
+            Some(Cached::Entries(block)) => Some(block),
+            _ => None,
+        }
+    }
+
+    /// Returns a block, and whether it was cached.
+    #[inline]
+    pub(super) fn read_block(&self, pointer: Pointer, access: Access) -> Result<(Block, bool)> {
+        if let Some(block) = self.get_cached(pointer, access) {
+            return Ok((block, true));
+        }
+        let block = self.load(pointer, access, |frame, size| Block::parse(size, |out| decompress(frame, out)))?;
+        if access != Access::Bypass {
+            self.extents.local.cache.insert((self.number, pointer.number), Cached::Entries(block.clone()));
+        }
+        Ok((block, false))
+    }
+
+    #[inline]
+    fn read_filter(&self, pointer: Pointer) -> Result<Arc<Filter>> {
+        let (cache, id) = (&self.extents.local.cache, (self.number, pointer.number));
+        if let Some(Cached::Filter(filter)) = cache.get(&id) {
+            return Ok(filter);
+        }
+        let filter = Arc::new(self.load(pointer, Access::Search, |frame, size_bytes| {
+            let mut bits = vec![0; size_bytes];
+            decompress(frame, &mut bits).and_then(|()| Filter::from_bytes(&bits))
+        })?);
+        cache.insert(id, Cached::Filter(filter.clone()));
+        Ok(filter)
+    }
+
+    /// Reads and decrypts a block, and passes its zstd frame and its plain size to `parse`.
+    #[cold]
+    fn load<T>(&self, pointer: Pointer, access: Access, parse: impl FnOnce(&[u8], usize) -> Option<T>) -> Result<T> {
+        let (local, offset, plain_bytes) = (&self.extents.local, pointer.offset.into(), pointer.plain_bytes as usize);
+        let mut sealed = self.extents.read(offset, pointer.stored_bytes as usize, access != Access::Search)?;
+        if access != Access::Bypass {
+            PAGES_READ.set(PAGES_READ.get() + 1);
+            local.blocks_read.fetch_add(1, Relaxed);
+        }
+        let key = self.key.get_or_init(|| local.secret.derive(KEY_PURPOSE, &self.descriptor.salt));
+        let frame = key.open(offset, &mut sealed).filter(|_| plain_bytes <= MAX_BLOCK_BYTES);
+        let parsed = frame.and_then(|frame| parse(frame, plain_bytes));
+        parsed.ok_or_else(|| Error::Storage(format!("block {} of a run is damaged", pointer.number)))
+    }
+}
+
+impl Drop for File {
+    fn drop(&mut self) {
+        self.extents.local.note_dropped(self.number, self.descriptor.root.number.saturating_add(1));
+    }
+}

@@ -1,0 +1,238 @@
+//! Merges adjacent runs of a tree into the oldest of them, the *target*, in steps.
+//!
+//! The result replaces the target's files as it becomes complete, so a merge needs little extra space. The newer inputs
+//! stay above it until the end, and only repeat what it has. A merge can therefore be abandoned after any step.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use super::block::compare;
+use super::cursor::{Cursor, find_file};
+use super::file::{Access, File};
+use super::local_file::LocalFile;
+use super::policy::RunSize;
+use super::tree::{Effect, Run, Tree};
+use super::writer::{MAX_ROOT_BYTES, Options, RunWriter};
+use super::{NEWEST, OLDEST};
+use crate::base::error::Result;
+use crate::base::ids::Lsn;
+
+/// A step reads about this much.
+pub const STEP_BYTES: u64 = if cfg!(test) { 2 << 10 } else { 4 << 20 };
+/// A file below 1/N of the usual size is joined with its neighbours, even if no other input has a key in its range.
+const KEPT_DIVISOR: u64 = 8;
+/// With 1/N of that size, the result is published where the next file of the target begins.
+const PUBLISHED_DIVISOR: u64 = 4;
+/// A step counts this much for each entry besides its key and its value.
+const ENTRY_BYTES: usize = 8;
+
+/// What the merges of one tree depend on.
+#[derive(Clone, Copy)]
+pub struct Conditions {
+    /// No read view is older. A result keeps only the newest of a key's versions up to this LSN.
+    pub horizon_lsn: Lsn,
+    /// The plain size of new files.
+    pub file_bytes: u64,
+    /// Otherwise the tree will get an older run, so it must keep its tombstones.
+    pub is_complete: bool,
+}
+
+impl Conditions {
+    /// Measures the `count` newest runs for the policy.
+    pub fn measure_runs(self, tree: &Tree, count: usize) -> Vec<RunSize> {
+        let measure = |(at, run): (usize, &Arc<Run>)| {
+            let is_kept = |file: &File| {
+                let (first, last) = (&file.descriptor.first_key, &file.descriptor.last_key);
+                let overlaps = |newer: &Arc<Run>| {
+                    newer.files.get(find_file(&newer.files, first)).is_some_and(|it| it.descriptor.first_key <= *last)
+                };
+                at + 1 == tree.runs.len()
+                    && self.may_keep(file, self.is_complete)
+                    && !tree.runs[..at].iter().any(overlaps)
+            };
+            RunSize {
+                rewritten_bytes: run.files.iter().filter(|it| !is_kept(it)).map(|it| it.descriptor.plain_bytes).sum(),
+                replaced_bytes: if run.find_last_lsn() <= self.horizon_lsn { run.effect.replaced_bytes } else { 0 },
+                read_cost_bytes: run.read_cost_bytes.load(Relaxed),
+            }
+        };
+        tree.runs[..count].iter().enumerate().map(measure).collect()
+    }
+
+    /// Returns about how much free space a merge of the `count` newest runs needs. Its target grows by the new keys.
+    pub fn estimate_extra_bytes(self, tree: &Tree, count: usize) -> u64 {
+        let (target, newer) = tree.runs[..count].split_last().expect("a merge has a target");
+        let measure_growth = |run: &Arc<Run>| {
+            let (plain_bytes, is_released) = (count_bytes(&run.files), run.find_last_lsn() <= self.horizon_lsn);
+            let new_bytes = plain_bytes.saturating_sub(if is_released { run.effect.replaced_bytes } else { 0 });
+            let stored_bytes: u64 = run.files.iter().map(|file| file.stored_bytes()).sum();
+            (stored_bytes as f64 * new_bytes as f64 / plain_bytes.max(1) as f64) as u64
+        };
+        let largest_bytes = target.files.iter().map(|file| file.stored_bytes()).max().unwrap_or(0);
+        newer.iter().map(measure_growth).sum::<u64>() + largest_bytes + largest_bytes / PUBLISHED_DIVISOR
+    }
+
+    /// Returns true if rewriting a file on its own would gain nothing.
+    fn may_keep(self, file: &File, drops_tombstones: bool) -> bool {
+        let descriptor = &file.descriptor;
+        let has_garbage = descriptor.has_lsns || descriptor.has_tombstones && drops_tombstones;
+        let has_full_root = descriptor.root.plain_bytes as usize >= MAX_ROOT_BYTES;
+        let is_large = descriptor.plain_bytes >= self.file_bytes / KEPT_DIVISOR || has_full_root;
+        is_large && !(has_garbage && Lsn(descriptor.last_lsn) <= self.horizon_lsn)
+    }
+}
+
+/// Files that replace those of the target in a range of keys.
+pub struct Progress {
+    start: Vec<u8>,
+    /// The merge is complete if the range has no end.
+    end: Option<Vec<u8>>,
+    files: Vec<Arc<File>>,
+}
+
+impl Progress {
+    pub fn is_complete(&self) -> bool {
+        self.end.is_none()
+    }
+}
+
+pub struct Merge {
+    /// The numbers of the runs, with the target last.
+    inputs: Vec<u64>,
+    conditions: Conditions,
+    drops_tombstones: bool,
+    /// The result will have nothing that a further merge could free.
+    frees_all: bool,
+    writer: RunWriter,
+    /// The first key that the tree lacks the result for, and the first one that the writer lacks.
+    published_to: Vec<u8>,
+    position: Vec<u8>,
+    /// Publishing would free a file of the target.
+    has_passed_target: bool,
+    input_bytes: u64,
+    pub remaining_bytes: u64,
+}
+
+impl Merge {
+    /// Begins to merge the `count` newest runs.
+    pub fn new(local: Arc<LocalFile>, tree: &Tree, count: usize, conditions: Conditions) -> Self {
+        let Conditions { horizon_lsn, is_complete, .. } = conditions;
+        let (runs, is_whole) = (&tree.runs[..count], count == tree.runs.len());
+        let has_lsns = runs.iter().any(|run| run.find_last_lsn() > horizon_lsn);
+        let options = Options { filter_kind: tree.filter_kind, has_lsns, is_base: is_whole && is_complete };
+        let input_bytes = runs.iter().map(|run| count_bytes(&run.files)).sum();
+        Self {
+            inputs: runs.iter().map(|run| run.number).collect(),
+            conditions,
+            drops_tombstones: options.is_base,
+            frees_all: is_whole && !has_lsns,
+            writer: RunWriter::new(local, options),
+            published_to: Vec::new(),
+            position: Vec::new(),
+            has_passed_target: false,
+            input_bytes,
+            remaining_bytes: conditions.measure_runs(tree, count).iter().map(|run| run.rewritten_bytes).sum(),
+        }
+    }
+
+    /// Returns the place of the newest input in the tree, unless the tree has been dropped.
+    pub fn locate(&self, tree: &Tree) -> Option<usize> {
+        tree.runs.iter().position(|run| run.number == self.inputs[0])
+    }
+
+    /// Merges some keys. Returns what `publish` can then change in the tree, if anything.
+    pub fn step(&mut self, tree: &Tree, first: usize) -> Result<Option<Progress>> {
+        let runs = &tree.runs[first..][..self.inputs.len()];
+        let (target, mut cursors) = (runs.len() - 1, Vec::with_capacity(runs.len()));
+        for (age, run) in runs.iter().enumerate() {
+            cursors.extend(Cursor::seek(&run.files, &self.position, Access::Bypass)?.map(|cursor| (age, cursor)));
+        }
+        cursors.sort_by(|a, b| a.1.get_key().cmp(b.1.get_key()));
+        let (mut read_bytes, mut end_lsn, mut is_first) = (0, NEWEST, true);
+        while let Some(((age, cursor), others)) = cursors.split_first_mut() {
+            let is_new_key = std::mem::take(&mut is_first) || cursor.get_key() != self.position;
+            if is_new_key {
+                cursor.get_key().clone_into(&mut self.position);
+                end_lsn = NEWEST;
+                let has_output = self.writer.measure_untaken_bytes() >= self.conditions.file_bytes / PUBLISHED_DIVISOR;
+                // The target's files are replaced whole.
+                let is_at_boundary = |age: usize, cursor: &Cursor| age != target || cursor.is_at_file_start();
+                let publishes = has_output
+                    && self.has_passed_target
+                    && is_at_boundary(*age, cursor)
+                    && others.iter().all(|(age, other)| is_at_boundary(*age, other));
+                if publishes || read_bytes >= STEP_BYTES {
+                    self.remaining_bytes = self.remaining_bytes.saturating_sub(read_bytes);
+                    return publishes.then(|| self.take_progress(Some(self.position.clone()))).transpose();
+                }
+            }
+            self.has_passed_target |= *age == target;
+            let file = cursor.get_file();
+            let goes_on = if is_new_key
+                && cursor.is_at_file_start()
+                && self.conditions.may_keep(file, self.drops_tombstones)
+                && others.first().is_none_or(|(_, other)| other.get_key() > &file.descriptor.last_key[..])
+            {
+                self.writer.push_file(file.clone())?;
+                cursor.leave_file(false)?
+            } else {
+                let (lsn, value) =
+                    (Some(cursor.get_lsn()).filter(|&lsn| lsn > self.conditions.horizon_lsn), cursor.get_value());
+                // A read takes the newest run's version, so one that isn't older than that is never seen.
+                if lsn.unwrap_or(OLDEST) < end_lsn {
+                    end_lsn = lsn.unwrap_or(OLDEST);
+                    if value.is_some() || lsn.is_some() || !self.drops_tombstones {
+                        self.writer.push(&self.position, end_lsn, value, cursor.is_cached)?;
+                    }
+                }
+                read_bytes += (ENTRY_BYTES + self.position.len() + value.map_or(0, <[u8]>::len)) as u64;
+                cursor.step(false)?
+            };
+            if goes_on { restore_order(&mut cursors) } else { drop(cursors.remove(0)) }
+        }
+        self.take_progress(None).map(Some)
+    }
+
+    fn take_progress(&mut self, end: Option<Vec<u8>>) -> Result<Progress> {
+        self.has_passed_target = false;
+        let start = std::mem::replace(&mut self.published_to, end.clone().unwrap_or_default());
+        Ok(Progress { start, end, files: self.writer.take_files()? })
+    }
+
+    /// Puts the outcome of a step into the tree, which may have got further runs since.
+    pub fn publish(&self, tree: &mut Tree, progress: Progress) {
+        let Some(first) = self.locate(tree) else { return };
+        let inputs = first..first + self.inputs.len();
+        let target = &tree.runs[inputs.end - 1];
+        let mut files = target.files.clone();
+        let end = progress.end.as_ref().map_or(files.len(), |end| find_file(&files, end));
+        files.splice(find_file(&files, &progress.start)..end, progress.files);
+        if progress.end.is_some() {
+            let run = Run { number: target.number, files, effect: target.effect, read_cost_bytes: 0.into() };
+            tree.runs[inputs.end - 1] = Arc::new(run);
+            return;
+        }
+        let effects = tree.runs[inputs.clone()].iter().map(|run| run.effect);
+        let replaced_bytes: u64 = effects.clone().map(|effect| effect.replaced_bytes).sum();
+        let freed_bytes = if self.frees_all { u64::MAX } else { self.input_bytes.saturating_sub(count_bytes(&files)) };
+        let added_keys = effects.map(|effect| effect.added_keys).sum();
+        let effect = Effect { added_keys, replaced_bytes: replaced_bytes.saturating_sub(freed_bytes) };
+        tree.runs.splice(inputs, (!files.is_empty() || added_keys != 0).then(|| Run::new(files, effect)));
+    }
+}
+
+fn count_bytes(files: &[Arc<File>]) -> u64 {
+    files.iter().map(|file| file.descriptor.plain_bytes).sum()
+}
+
+/// Moves the first cursor to its place among the others, which are ordered by their keys and then by their runs' ages.
+#[inline]
+fn restore_order(cursors: &mut [(usize, Cursor)]) {
+    let mut at = 0;
+    while let [(age, one), (next_age, next), ..] = &cursors[at..]
+        && compare(one.get_key(), next.get_key()).then(age.cmp(next_age)).is_gt()
+    {
+        cursors.swap(at, at + 1);
+        at += 1;
+    }
+}
