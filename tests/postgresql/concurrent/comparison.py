@@ -13,6 +13,7 @@ from tests.postgresql.concurrent.known import (
     has_stronger_lock,
     ignores_wait_policy,
     may_skip_table_lock,
+    repeats_parent_check,
 )
 from tests.postgresql.concurrent.script import SESSIONS, Script, Step
 
@@ -113,6 +114,8 @@ def _judge(script: Script, own: Event, other: Event, ours: list[Event], theirs: 
     if other == Event(own.at, WAITS) and ignores_wait_policy(script, before, own):
         return Verdict.KNOWN_LOCK
     if other == Event(own.at, WAITS) and finds_duplicate_at_once(script, before, own, theirs):
+        return Verdict.KNOWN_LOCK
+    if other == Event(own.at, WAITS) and not own.error and repeats_parent_check(script, before, own.at):
         return Verdict.KNOWN_LOCK
     are_stopped = all(event.error or event.status == WAITS for event in (own, other))
     if are_stopped and own.at == other.at and script.steps[own.at].has_parts:

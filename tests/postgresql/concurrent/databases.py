@@ -78,7 +78,9 @@ class Session:
         at, result, self.at = self.at, self._result, None
         if result.error_message:
             sqlstate = result.error_field(pq.DiagnosticField.SQLSTATE) or b"08006"
-            return Event(at, sqlstate.decode(), error=result.error_message.decode().splitlines()[0])
+            # How far a failed statement gets is not defined, so its notices are only part of the text.
+            error = "; ".join([result.error_message.decode().splitlines()[0], *self._notices])
+            return Event(at, sqlstate.decode(), error=error)
         rows = [
             b" ".join(result.get_value(row, column) or b"NULL" for column in range(result.nfields)).decode()
             for row in range(result.ntuples)

@@ -12,6 +12,7 @@ from tests.postgresql.concurrent.script import Script, list_objects
 
 _KEY = re.compile(r"CREATE TABLE (\w+) .* REFERENCES (\w+)")
 _DEFERRABLE_KEY = re.compile(r"CREATE TABLE (\w+) .* DEFERRABLE( INITIALLY DEFERRED)?")
+_DEFERRED_CHECK = re.compile(r"CREATE TABLE (\w+) .* REFERENCES (\w+) ON DELETE NO ACTION .* INITIALLY DEFERRED")
 _REUSED_KEY = "two rows have one key"
 
 
@@ -23,9 +24,8 @@ def watch_keys(script: Script) -> Script:
         f"IF n > 1 THEN RAISE NOTICE '{_REUSED_KEY}'; END IF; RETURN NULL; END $$"
     ]
     for table in list_objects(tuple(sql for sql in script.schema if re.search(r"\(id \w+ PRIMARY KEY", sql)), "TABLE"):
-        added.append(
-            f"CREATE TRIGGER watch AFTER INSERT OR UPDATE ON {table} FOR EACH ROW EXECUTE FUNCTION watch_key()"
-        )
+        # Triggers fire in the order of their names, and another one may fail the statement.
+        added.append(f'CREATE TRIGGER "0" AFTER INSERT OR UPDATE ON {table} FOR EACH ROW EXECUTE FUNCTION watch_key()')
     return script._replace(schema=(*script.schema, *added))
 
 
@@ -40,7 +40,8 @@ def has_reused_key(script: Script, watched: list[Event], own: Event) -> bool:
     steps = [at for at in range(own.at + 1) if script.steps[at].session == session]
     bounds = [at for at in steps[:-1] if re.match("BEGIN|COMMIT|ROLLBACK$", script.steps[at].sql)]
     start = bounds[-1] if bounds and script.steps[bounds[-1]].sql.startswith("BEGIN") else own.at
-    return any(event.at in steps and event.at >= start and _REUSED_KEY in event.notices for event in watched)
+    events = [event for event in watched if event.at in steps and event.at >= start]
+    return any(_REUSED_KEY in event.notices or _REUSED_KEY in event.error for event in events)
 
 
 def has_stronger_lock(script: Script, before: list[Event], at: int) -> bool:
@@ -60,7 +61,13 @@ def has_stronger_lock(script: Script, before: list[Event], at: int) -> bool:
     if re.search(r"(?s)(LOCK TABLE|FOR (KEY )?SHARE).*(SAVEPOINT|EXCEPTION)|(SAVEPOINT|EXCEPTION).*LOCK TABLE", text):
         return True
     # The shared modes of LOCK TABLE also block locking queries.
-    return " IN SHARE " in text or _has_deferred_reference(script.schema, text)
+    if " IN SHARE " in text or _has_deferred_reference(script.schema, text):
+        return True
+    # A deferred key locks the children when their parent is deleted, and not when the key is checked.
+    for match in filter(None, map(_DEFERRED_CHECK.match, script.schema)):
+        if f"DELETE FROM {match[2]} " in text and re.match(f"(DELETE FROM|UPDATE) {match[1]} ", script.steps[at].sql):
+            return True
+    return False
 
 
 def may_skip_table_lock(script: Script, before: list[Event], at: int) -> bool:
@@ -86,6 +93,20 @@ def ignores_wait_policy(script: Script, before: list[Event], own: Event) -> bool
     if match is None or any("LOCK TABLE" in script.steps[event.at].sql for event in before):
         return False
     return own.status == "55P03" if match[2] == "NOWAIT" else not own.error
+
+
+def repeats_parent_check(script: Script, before: list[Event], at: int) -> bool:
+    """Return whether the step `at` locks a parent whose child another transaction has written twice.
+
+    PostgreSQL checks the key again for a row that its transaction has written, even if the key stays.
+    """
+    step = script.steps[at]
+    others = [script.steps[event.at].sql for event in before if script.steps[event.at].session != step.session]
+    for child, parent in (match.groups() for match in map(_KEY.match, script.schema) if match):
+        writes = sum(len(re.findall(rf"(INTO|UPDATE) {child} ", sql)) for sql in others)
+        if writes > 1 and re.fullmatch(rf"SELECT [^()]* FROM {parent} .* FOR UPDATE", step.sql):
+            return True
+    return False
 
 
 def finds_duplicate_at_once(script: Script, before: list[Event], own: Event, theirs: list[Event]) -> bool:
