@@ -166,7 +166,7 @@ impl File {
         })
     }
 
-    /// Returns false if the filter for the first entry from `key` on lacks `hash`, or there is no such entry.
+    /// Asks the filter that covers the first entry from `key` on for `hash`. Returns false without such an entry.
     #[inline]
     pub(super) fn may_have(&self, key: &[u8], hash: u64) -> Result<bool> {
         let root = &*self.read_root()?;

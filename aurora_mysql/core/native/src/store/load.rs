@@ -251,7 +251,9 @@ impl Filler {
         Ok(())
     }
 
-    /// Passes the pending pairs to `write` in order, with whether the cache has room, until the table is no longer current.
+    /// Passes the pending pairs to `write` in order, until the table is dropped or redefined.
+    ///
+    /// The last argument of `write` says whether the cache has room for the pair.
     fn sort(
         &self,
         Pending { mut buffer, mut spilled, .. }: Pending,
