@@ -413,6 +413,9 @@ class CopyWriter(ABC, Generic[C]):
     def _fill(self, scl: Lsn) -> Lsn:
         """Append the records scl+1..VDL from the peers, and return the LSN reached."""
         target, vdl = self._owner.target_lsn, self._owner.vdl
+        if max(scl, vdl) < target:
+            # This writer has no VDL yet. The copy must still learn which of the records were acknowledged.
+            vdl = max(vdl, self._owner.peers.find_recorded_vdl(target, self.id))
         run: list[tuple[bytes, bool]] = []
         run_epoch = size = 0
         next_lsn = scl + 1

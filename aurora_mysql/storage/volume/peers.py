@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import logging
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Protocol
 
 from aurora_mysql.errors import CorruptRecordError, FencedError, StorageError
@@ -48,6 +48,8 @@ class CopySet(Protocol):
     def membership(self) -> Membership: ...
     @property
     def sources(self) -> frozenset[int]: ...
+    @property
+    def recovered_scls(self) -> Mapping[int, Lsn]: ...
     def writers(self) -> Sequence[Peer]: ...
 
 
@@ -193,6 +195,16 @@ class Peers:
                     log.warning("copy %d can't be read: %s", writer.id, error)
                 if next_lsn > to_lsn:
                     return
+
+    def find_recorded_vdl(self, lsn: Lsn, without: int) -> Lsn:
+        """Return the VDL in the last batch of another copy on which recovery has found `lsn`, or else 0."""
+        scls = self._volume.recovered_scls
+        for writer in (writer for writer in self._peers(without) if scls.get(writer.id, ZERO_LSN) >= lsn):
+            try:
+                return writer.copy.recorded_vdl(self._volume.history)
+            except (OSError, CorruptRecordError) as error:
+                log.warning("copy %d can't be read: %s", writer.id, error)
+        return ZERO_LSN
 
     def truncation_lsn(self) -> Lsn:
         """Return the LSN from which every copy must have the log: the truncation point, or else the first LSN."""

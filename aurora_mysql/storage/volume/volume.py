@@ -92,7 +92,7 @@ class Volume:
         self.quorum.writers = {
             copy.id: self._create_writer(copy, recovered.scls.get(copy.id)) for copy in recovered.copies
         }
-        self.sources = recovered.trusted
+        self.sources, self.recovered_scls = recovered.trusted, recovered.scls
         self._scrubber = Scrubber(self, options, runtime)
         self.peers = Peers(self)
         self._truncator, self._truncation_lock = LogTruncator(self, options), self._runtime.lock()

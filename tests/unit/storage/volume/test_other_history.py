@@ -103,6 +103,23 @@ def test_the_majority_keeps_its_history_and_the_other_is_reported(tmp_path, curr
         assert zones.repair() == {}
 
 
+def test_copies_that_recovery_has_filled_report_their_commits(tmp_path):
+    with closing(Zones(tmp_path)) as zones:
+        shared = zones.write(4)
+        zones.repair()
+        images = [zones.take_image(zone) for zone in (0, 1)]
+        with zones.without(2):
+            zones.write(5)
+        with zones.without(0):  # The writer has no quorum, and so no VDL, until it has filled zone 2.
+            zones.write(0)
+        for image in images:
+            zones.put_back(image)
+        with zones.without(2):
+            new = zones.write(3)
+        assert zones.repair() == {5: [(5, 9)], 6: [(5, 9)]}
+        assert zones.read() == shared + new
+
+
 def test_one_old_image_beside_two_current_zones_loses_nothing(tmp_path):
     with closing(Zones(tmp_path)) as zones:
         log = zones.write(4)
