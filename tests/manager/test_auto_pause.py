@@ -13,6 +13,7 @@ from pathlib import Path
 import pymysql
 import pytest
 
+from aurora_mysql.cluster.commands.instance_sessions import find_members, keep_active
 from aurora_mysql.cluster.state.data_dir import DataDir, process_start_time
 from aurora_mysql.manager.services.rds.addresses import get_routing_address
 from tests.support.cluster import running_pids, wait_for
@@ -141,6 +142,17 @@ def test_status_leaves_the_cluster_paused_and_verify_wakes_it(site):
     assert count_resumes(site) == resumes
     done = run("verify")
     assert (done.returncode, done.stdout) == (0, "shop.items: the same everywhere\n"), done.stderr
+
+
+def test_the_cluster_does_not_pause_while_verify_connects(site):
+    wait_until_paused(site)
+    with keep_active(site.directory) as status:
+        resumes, deadline_s = count_resumes(site), time.monotonic() + 3
+        while time.monotonic() < deadline_s:  # Neither request restarts the idle time of one second.
+            assert [one.id for one in find_members(site.directory, status).serving] == ["dev-1", "dev-2"]
+            time.sleep(0.2)
+        assert count_resumes(site) == resumes
+    wait_until_paused(site)
 
 
 def test_the_data_api_wakes_the_cluster(site):

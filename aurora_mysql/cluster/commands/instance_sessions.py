@@ -24,8 +24,8 @@ from aurora_mysql.cluster.process.methods import R, Request
 from aurora_mysql.cluster.process.rpc import ControlClient, ControlError
 from aurora_mysql.cluster.process.status import try_call_process
 from aurora_mysql.cluster.process.status_document import StatusDocument
-from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
-from aurora_mysql.cluster.state.auto_pause import PAUSED
+from aurora_mysql.cluster.process.supervisor_rpc import AutoPauseRpc, SupervisorRpc
+from aurora_mysql.cluster.state.auto_pause import AUTO_PAUSE, PAUSED
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.network.node_directory import NodeDirectory
 
@@ -73,9 +73,28 @@ class Members:
     skipped: dict[str, str] = field(default_factory=dict)
 
 
-def find_members(directory: DataDir) -> Members:
-    """Find the cluster's instances, and resume it if it is paused. Raises ControlError if no writer can be used."""
-    state, status, members = directory.load(), _fetch_awake_status(directory), Members()
+@contextlib.contextmanager
+def keep_active(directory: DataDir) -> Iterator[StatusDocument | None]:
+    """Resume a paused cluster, and yield its status. It doesn't pause in the block, which must open the sessions.
+
+    A pause lends only the clients' listeners, so it could begin between the status and a login.
+    """
+    if (status := _fetch_status(directory)) is None or AUTO_PAUSE not in status:
+        yield status
+        return
+    began_s, deadline_s = time.time(), time.monotonic() + _RESUME_TIMEOUT_S
+    _delay_pause(directory, 3 * _RESUME_TIMEOUT_S)
+    try:
+        while (status := _fetch_status(directory)) and _is_resuming(status, began_s) and time.monotonic() < deadline_s:
+            time.sleep(_POLL_S)
+        yield status
+    finally:
+        _delay_pause(directory, 0)
+
+
+def find_members(directory: DataDir, status: StatusDocument | None) -> Members:
+    """Find the cluster's instances. Raises ControlError if no writer can be used."""
+    state, members = directory.load(), Members()
     instances = [Instance(directory, spec.id) for spec in state.members]
     if status is not None and "machines" in status:
         machines = status["machines"]
@@ -109,23 +128,21 @@ def find_members(directory: DataDir) -> Members:
     return members
 
 
-def _fetch_awake_status(directory: DataDir) -> StatusDocument | None:
-    deadline_s, is_resuming = time.monotonic() + _RESUME_TIMEOUT_S, False
-    while True:
-        request = SupervisorRpc.status(is_routine=True)
-        status = asyncio.run(try_call_process(directory, "supervisor", request, _STATUS_TIMEOUT_S))
-        states = set() if status is None else {item["state"] for item in status["instances"]}
-        is_resuming = is_resuming or PAUSED in states
-        if not is_resuming or states == {"available"} or time.monotonic() > deadline_s:
-            return status
-        if PAUSED in states:
-            _resume(directory)
-        time.sleep(_POLL_S)
+def _fetch_status(directory: DataDir) -> StatusDocument | None:
+    request = SupervisorRpc.status(is_routine=True)
+    return asyncio.run(try_call_process(directory, "supervisor", request, _STATUS_TIMEOUT_S))
 
 
-def _resume(directory: DataDir) -> None:
-    """Resume a paused cluster, with a request that only a running one can serve."""
-    asyncio.run(try_call_process(directory, "supervisor", SupervisorRpc.run_sql(sql="DO 1"), _RESUME_TIMEOUT_S))
+def _is_resuming(status: StatusDocument, since_s: float) -> bool:
+    states = {item["state"] for item in status["instances"]}
+    has_resumed = AUTO_PAUSE in status and status[AUTO_PAUSE]["resumed_s"] >= since_s
+    return PAUSED in states or (has_resumed and states != {"available"})
+
+
+def _delay_pause(directory: DataDir, duration_s: float) -> None:
+    """Release 0.6 doesn't know the request, but resumes for it."""
+    request = AutoPauseRpc.delay_pause(duration_s=duration_s)
+    asyncio.run(try_call_process(directory, "supervisor", request, _RESUME_TIMEOUT_S))
 
 
 def _call(directory: DataDir, process: str, request: Request[R]) -> R:

@@ -14,7 +14,13 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, closing
 
 from aurora_mysql.catalog.name_case import lower_name
-from aurora_mysql.cluster.commands.instance_sessions import InstanceError, InstanceSession, Row, find_members
+from aurora_mysql.cluster.commands.instance_sessions import (
+    InstanceError,
+    InstanceSession,
+    Row,
+    find_members,
+    keep_active,
+)
 from aurora_mysql.cluster.process.cluster_summary import describe_inactivity, list_wanted_instances
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.state.cluster_key import unlock_cluster
@@ -140,15 +146,15 @@ def verify_tables(
     Raises:
         ControlError: there is no writer, or it has failed.
     """
-    members = find_members(directory)
-    found = {instance.id: instance for instance in members.serving}
-    skipped = {name: "it is not running" for name in expected if name not in found} | members.skipped
     # A writer that offloads the query would return a reader's rows as its own, and a global limit would hide rows.
     settings = (
         "SET aurora_memory_plans = OFF, aurora_offload_reads = OFF, transaction_isolation = 'REPEATABLE-READ',"
         f" sql_select_limit = {2**64 - 1}, lock_wait_timeout = {_TIMEOUT_S}, wait_timeout = {_MAX_IDLE_S}"
     )
     with ExitStack() as stack:
+        members = find_members(directory, stack.enter_context(keep_active(directory)))
+        found = {instance.id: instance for instance in members.serving}
+        skipped = {name: "it is not running" for name in expected if name not in found} | members.skipped
 
         def connect(name: str) -> InstanceSession:
             return stack.enter_context(closing(InstanceSession(found[name], user, password, settings)))

@@ -163,6 +163,14 @@ class ClusterPart(TypedDict):
 PartsByMachine = dict[str, dict[str, ClusterPart]]
 
 
+class AutoPauseRpc(Protocol):
+    """The supervisor's methods for a cluster that pauses."""
+
+    @method
+    def delay_pause(self, *, duration_s: float) -> None:
+        """Resume a paused cluster, and keep it from pausing for this long. A later call replaces the duration."""
+
+
 class MachinesRpc(Protocol):
     """The methods that a supervisor offers to commands only in a multi-machine cluster."""
 

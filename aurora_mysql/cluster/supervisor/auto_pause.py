@@ -17,7 +17,7 @@ from aurora_mysql.cluster.process.paused_state import OpenListener, PausedState,
 from aurora_mysql.cluster.process.rpc import ControlError, Handlers
 from aurora_mysql.cluster.process.status import try_call_process
 from aurora_mysql.cluster.process.status_document import InstanceStatus, StatusDocument, VolumeDocument
-from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
+from aurora_mysql.cluster.process.supervisor_rpc import AutoPauseRpc, SupervisorRpc
 from aurora_mysql.cluster.router.registry import list_routers
 from aurora_mysql.cluster.state.auto_pause import (
     AUTO_PAUSE,
@@ -70,6 +70,7 @@ class AutoPause:
             self._status["state"], self._status["paused_s"] = "resuming", paused.status[AUTO_PAUSE]["paused_s"]
             self._group.is_resuming = True
         self._status_handlers = Handlers(SupervisorRpc.status.bind(self._report_status))
+        self._own_handlers = Handlers(AutoPauseRpc.delay_pause.bind(self._delay_pause))
         self._pausing_handlers = Handlers(
             SupervisorRpc.volume.bind(self._report_last_volume), SupervisorRpc.measure.bind(_measure_nothing)
         )
@@ -94,10 +95,13 @@ class AutoPause:
         self._requests += 1
         try:
             await self._active.wait()
-            return await self._handle(request)
+            return await (self._own_handlers.handle if request.op in self._own_handlers else self._handle)(request)
         finally:
             self._requests -= 1
             self._timer.active_s = time.monotonic()
+
+    async def _delay_pause(self, duration_s: float) -> None:
+        self._timer.delayed_until_s = time.monotonic() + duration_s
 
     async def _report_status(self, is_routine: bool = False) -> StatusDocument:
         request = SupervisorRpc.status(is_routine=is_routine)
@@ -135,12 +139,14 @@ class AutoPause:
             name: answer or Activity(connections=0, opened=0, reasons=[f"{name} does not report its activity"])
             for name, answer in zip(names, answers, strict=True)
         }
-        delay_s, now_s = self._status["delay_s"], time.monotonic()
-        reasons = [*self._manager_reasons, *self._timer.observe(activities, now_s)]
-        is_due = delay_s is not None and self._timer.is_due(delay_s, now_s) and not self._requests
+        reasons, is_due = [*self._manager_reasons, *self._timer.observe(activities, time.monotonic())], self._is_due()
         is_steady = supervisor.is_settled or supervisor.fleet is not None  # the reasons of a start pass by themselves
         self._status["reasons"], self._status["is_overdue"] = reasons, is_due and is_steady and bool(reasons)
         return is_due and not reasons and supervisor.is_settled
+
+    def _is_due(self) -> bool:
+        delay_s = self._status["delay_s"]
+        return delay_s is not None and self._timer.is_due(delay_s, time.monotonic()) and not self._requests
 
     async def _try_pause(self) -> None:
         supervisor = self._supervisor
@@ -154,7 +160,7 @@ class AutoPause:
                 if await self._is_idle(PauseRpc.lend_listeners()) and await self._is_idle(PauseRpc.report_activity()):
                     store.collect()
                     document = await self._handle(SupervisorRpc.status())
-                    if document["volume"] is not None and not self._requests:
+                    if document["volume"] is not None and self._is_due():
                         await self._pause(store, document, digest)
             finally:
                 if self._status["state"] == "active":

@@ -15,6 +15,8 @@ class IdleTimer:
     """Measures the time since a client was last connected. Other reasons delay a pause, but don't restart the timer."""
 
     active_s: float
+    #: No pause is due before this time.
+    delayed_until_s: float = 0.0
     _counts: Mapping[str, tuple[int, int]] | None = None
 
     def observe(self, activities: Mapping[str, Activity], now_s: float) -> list[str]:
@@ -28,7 +30,7 @@ class IdleTimer:
         return ["clients are connected", *reasons] if has_clients else reasons
 
     def is_due(self, delay_s: float, now_s: float) -> bool:
-        return now_s - self.active_s >= delay_s
+        return now_s - self.active_s >= delay_s and now_s >= self.delayed_until_s
 
 
 def choose_interval_s(delay_s: float) -> float:

@@ -15,7 +15,7 @@ from aurora_mysql.cluster.instance.instance import Instance
 from aurora_mysql.cluster.process.instance_rpc import InstanceRpc, PauseRpc, RouterRpc, SettingsRpc, WriterRpc
 from aurora_mysql.cluster.process.methods import Request, list_methods
 from aurora_mysql.cluster.process.rpc import ControlError, Handlers
-from aurora_mysql.cluster.process.supervisor_rpc import MachinesRpc, SupervisorRpc
+from aurora_mysql.cluster.process.supervisor_rpc import AutoPauseRpc, MachinesRpc, SupervisorRpc
 from aurora_mysql.cluster.router import service
 from aurora_mysql.cluster.state.config import ClusterConfig, InstanceSpec
 from aurora_mysql.cluster.state.data_dir import DataDir
@@ -36,6 +36,7 @@ WIRE_NAMES = {
         reset_administrator() set_password(user,password)
         upgrade_engine(major_version) log_position(with_counters)
         pause_events(duration_s,wait_s) assigned_globals() raise_counters(counters)""",
+    AutoPauseRpc: "delay_pause(duration_s)",
     SupervisorRpc: """status(is_routine) volume() measure(local) load(selection,local) routes(pid,applied)
         failover(target)
         claim_bucket(backend,local) instance_add(id,host,port,tier) instance_remove(id,only_reader) instance_reboot(id)
