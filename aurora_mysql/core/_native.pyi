@@ -538,6 +538,8 @@ class Transaction:
     def open_statement_view(self) -> tuple[int, Lsn]:
         """Open a further read view at the collected LSN, and return its id and that LSN."""
     def end_statement_view(self, id: int) -> None: ...
+    def is_written_since(self, view: int, table: int, key: _Row, key_kinds: Sequence[str]) -> bool:
+        """Return True if a commit after a statement's view is known to have written a row, with whatever values."""
     def list_statement_views(self) -> list[int]: ...
     def spill(self, directory: Path) -> None:
         """Move the rows in memory to a temporary file, without the GIL. Raises the errors of `spill_error`."""

@@ -60,6 +60,33 @@ def test_a_warm_insert_keeps_what_it_has_read_before_a_wait(endpoint, reference,
     assert tester.counts["waits"]
 
 
+@pytest.mark.parametrize(
+    "statement",
+    [
+        "UPDATE t SET v = noted(5)",
+        "UPDATE t SET v = nextval('s') + 1 WHERE id > 0 RETURNING v",
+        "DELETE FROM t WHERE noted(id) > 0",
+        "SELECT noted(id) FROM t FOR UPDATE",
+        "SELECT noted(id) FROM t FOR KEY SHARE",
+        "MERGE INTO t USING (VALUES (1), (2)) AS s (id) ON t.id = s.id WHEN MATCHED THEN UPDATE SET v = noted(5)",
+    ],
+)
+@pytest.mark.parametrize("first", ["UPDATE t SET v = v WHERE id = 1", "SELECT 1 FROM t WHERE id = 1 FOR UPDATE"])
+def test_a_new_version_with_the_same_values_is_evaluated_again(endpoint, reference, first, statement):
+    script = parse_script(f"""
+        schema CREATE TABLE t (id int PRIMARY KEY, v int)
+        schema CREATE SEQUENCE s
+        schema CREATE FUNCTION noted(x int) RETURNS int LANGUAGE plpgsql AS 'BEGIN RAISE NOTICE ''%'', x; RETURN x; END'
+        data INSERT INTO t VALUES (1, 1), (2, 2)
+        A BEGIN
+        A {first}
+        B {statement}
+        A COMMIT""")
+    with closing(Tester(endpoint, reference)) as tester:
+        outcome = tester.replay(script)
+    assert outcome.verdict == Verdict.SAME, describe(script, outcome)
+
+
 @pytest.mark.parametrize(("option", "status"), [("NOWAIT", "55P03"), ("SKIP LOCKED", "SELECT 0")])
 def test_only_postgresql_waits_for_a_row_that_was_updated_and_deleted(endpoint, reference, option, status):
     script = parse_script(f"""

@@ -44,6 +44,7 @@ SCENARIOS = {
         B UPDATE t SET v = 80 WHERE id = 1...
         A COMMIT
         B""",
+    "a change of another unique key": f"B {RR}\nC UPDATE t SET u = 11 WHERE id = 1{ATTEMPTS}",
     "an update that changes nothing": f"B {RR}\nC UPDATE t SET v = v WHERE id = 1{ATTEMPTS}",
     "an update that changes nothing in a block": f"""
         B {RR}

@@ -136,6 +136,7 @@ class ForeignKey(TypedDict):
     has_other_types: bool
     is_postgresql: bool
     skips_uncommitted: bool
+    has_other_unique_keys: bool
     postpones: tuple[bool, bool]
 
 

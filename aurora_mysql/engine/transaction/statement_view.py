@@ -75,6 +75,11 @@ class StatementView:
         is_nested = bisect_right(self._nested_bounds, position) % 2 and (table.id, key) not in self._changed
         return Writer.NESTED if is_nested else Writer.STATEMENT
 
+    def has_newer_version(self, table: Table, row: Row) -> bool:
+        """Return True if another transaction is known to have written `row` after :meth:`pin`, with whatever values."""
+        keys = self.tx.engine.keys_of(table)
+        return self.tx.handle.is_written_since(self.id, table.id, keys.row_key(row), keys.number_kinds)
+
     def record_change(self, table: Table, row: Row) -> None:
         """Note that the statement has changed or deleted a row, which it may find again after nested writes."""
         if len(self._changed) < MAX_CHANGED_ROWS:

@@ -134,12 +134,12 @@ class ChangePlan:
     async def _change_singly(self, run: _Run) -> int:
         execution, target, tx = run.execution, self._target, run.writer.tx
         found = await self._finder.find(execution.session, tx, execution.params, is_distinct=False)
-        count, deleted = 0, RowCollector(tx.engine)
+        count, deleted, view = 0, RowCollector(tx.engine), get_view(execution.session)
         async for encoded in read_batches(found.matches):
             batch = list(encoded)
             for at, early in enumerate(await self._compute_early(execution, batch)):
                 if self._batch_values is not None and not run.late:
-                    locked = await self._finder.lock_unchanged(tx, found, islice(batch, at, None))
+                    locked = await self._finder.lock_unchanged(view, found, islice(batch, at, None))
                     late = await self._next_values.evaluate_all(execution, locked) if self._next_values else None
                     run.late += late or await self._batch_values.evaluate(execution.session, execution.params, locked)
                 if (row := await self._change_row(run, found, batch[at], early)) is not None:

@@ -15,6 +15,7 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.core._native import PostgresqlCommand
 from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.statement_view import StatementView
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.postgresql.bind.queries import list_targets
 from aurora_mysql.postgresql.demand import Demand
@@ -161,13 +162,19 @@ class LockingQuery:
                         continue
                     if (current := await self._lock_candidate(view.tx, candidate, view.lsn)) is None:
                         continue
-                    if current != candidate[: self._stored_count]:
+                    if current != candidate[: self._stored_count] or self._has_newer_version(view, candidate):
                         if not (matches := await self._recheck.evaluate(session, params, [(candidate, current)])):
                             continue
                         texts = await self._compute(session, params, matches[0])
                     yield texts
                     if (count := count + 1) == wanted:
                         return
+
+    def _has_newer_version(self, view: StatementView, candidate: Row) -> bool:
+        """Return True if a row must be evaluated again although its values are the same, which only a call can tell."""
+        return self._calls is not None and any(
+            mark.mode != "KS" and view.has_newer_version(mark.table, mark.get_row(candidate)) for mark in self._marks
+        )
 
     async def _compute(self, session: Session, params: Parameters, match: Row) -> Row:
         texts = match[self._stored_count :]

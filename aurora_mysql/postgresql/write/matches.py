@@ -15,6 +15,7 @@ from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.large_writes import ESCALATION_LOCKS, escalate_locks
 from aurora_mysql.engine.transaction.locking import lock_keys, try_lock_whole_table
+from aurora_mysql.engine.transaction.statement_view import StatementView
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.write_input import (
     RowCollector,
@@ -73,16 +74,17 @@ class MatchFinder:
         """Return `match` itself if its row is unchanged, a new match if not, or None if the row no longer matches."""
         old = match[: len(self._target.table.columns)]
         newest = await lock_newest(tx, self._target.table, old, found.seen_lsn, self._mode)
-        if newest is None or newest == old:
+        if newest is None or (newest == old and not get_view(session).has_newer_version(self._target.table, old)):
             return newest and match
         return next(iter(await self._recheck.evaluate(session, params, [(match, newest)])), None)
 
-    async def lock_unchanged(self, tx: Transaction, found: Found, matches: Iterable[Row]) -> list[Row]:
+    async def lock_unchanged(self, view: StatementView, found: Found, matches: Iterable[Row]) -> list[Row]:
         """Lock and return the first matches, up to one whose row has changed or would need a wait."""
         table, locked = self._target.table, list[Row]()
         for match in matches:
             old = match[: len(table.columns)]
-            if await lock_newest(tx, table, old, found.seen_lsn, self._mode, SKIP_LOCKED) != old:
+            newest = await lock_newest(view.tx, table, old, found.seen_lsn, self._mode, SKIP_LOCKED)
+            if newest != old or view.has_newer_version(table, old):
                 break
             locked.append(match)
         return locked

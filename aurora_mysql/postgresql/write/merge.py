@@ -213,7 +213,7 @@ class _MergeRun:
         newest = old if is_current else await lock_newest(self._tx, self._target.table, old, self._view.lsn, mode)
         if newest is not None:
             self._refuse_second_change(newest)
-        if newest == old:
+        if newest == old and (is_current or not self._view.has_newer_version(self._target.table, old)):
             await self._change(action)
             return
         for again in await self._choose_again(action, newest):

@@ -159,14 +159,30 @@ impl Transaction {
     fn open_statement_view(&self) -> (OwnerId, Lsn) {
         let id = self.core.shared.allocate_owner_id();
         self.lock().statement_views.push(id);
-        let state = &mut *self.core.shared.latch();
-        state.views.insert(id, View { lsn: state.collected_lsn, is_watched: false });
-        (id, state.collected_lsn)
+        let lsn = {
+            let state = &mut *self.core.shared.latch();
+            state.views.insert(id, View { lsn: state.collected_lsn, is_watched: false });
+            state.collected_lsn
+        };
+        self.core.shared.watch_versions(id, lsn);
+        (id, lsn)
     }
 
     fn end_statement_view(&self, id: OwnerId) {
         self.lock().statement_views.retain(|other| *other != id);
         self.core.shared.latch().views.remove(&id);
+        self.core.shared.unwatch_versions(id);
+    }
+
+    fn is_written_since(
+        &self,
+        view: OwnerId,
+        table: TableId,
+        key: &Bound<PyTuple>,
+        key_kinds: Vec<String>,
+    ) -> PyResult<bool> {
+        let kinds = key_kinds.iter().map(|name| super::collation::parse_kind(name)).collect::<PyResult<Vec<_>>>()?;
+        Ok(self.core.shared.is_written_since(view, table, &encode_key(key, &kinds)?))
     }
 
     fn list_statement_views(&self) -> Vec<OwnerId> {

@@ -200,9 +200,7 @@ impl Transaction {
     /// Has later commits record the rows that they write. This must precede the read view.
     pub fn watch_versions(&mut self, shared: &Shared) {
         let collected_lsn = shared.latch().collected_lsn;
-        let mut versions = shared.row_versions.lock().unwrap();
-        self.version_number = Some(versions.watch(self.owner.id, collected_lsn));
-        shared.has_version_watchers.store(true, SeqCst);
+        self.version_number = Some(shared.watch_versions(self.owner.id, collected_lsn));
     }
 
     /// Returns what other transactions have done since the read view to a row, or without a key to a table's rows.
@@ -241,10 +239,9 @@ impl Transaction {
         self.is_active = false;
         self.is_registered = false;
         if self.version_number.take().is_some() {
-            let mut versions = shared.row_versions.lock().unwrap();
-            versions.unwatch(self.owner.id);
-            shared.has_version_watchers.store(versions.is_watched(), SeqCst);
+            shared.unwatch_versions(self.owner.id);
         }
+        self.statement_views.iter().for_each(|&id| shared.unwatch_versions(id));
         shared.change(|state| {
             state.end_view(self.owner.id);
             self.statement_views.drain(..).for_each(|id| state.end_view(id));

@@ -1,7 +1,8 @@
-//! Remembers which rows were written after the snapshots of PostgreSQL's REPEATABLE READ and SERIALIZABLE.
+//! Remembers which rows were written after the snapshots of PostgreSQL's transactions and statements.
 //!
-//! There, any newer version of a row is a conflict, even one with the same values. An update that changes nothing has no
-//! redo, so the row store can't tell. Nothing is recorded while no such transaction is open.
+//! There, any newer version of a row counts, even one with the same values: it is a conflict, or at READ COMMITTED the
+//! row is evaluated again. An update that changes nothing has no redo, so the row store can't tell. Nothing is recorded
+//! while no such snapshot is open.
 
 use std::collections::BTreeMap;
 use std::hash::BuildHasher;
@@ -137,6 +138,12 @@ impl RowVersions {
         {
             (table.rows, table.forgotten) = (HashMap::default(), table.newest);
         }
+    }
+
+    /// Returns true if a row is known to have been updated or deleted since `owner` began to watch.
+    pub fn is_written_since(&self, owner: OwnerId, table: TableId, key: &[u8]) -> bool {
+        let version = self.tables.get(&table).and_then(|table| table.rows.get(&hash_key(key)));
+        version.zip(self.snapshots.get(&owner)).is_some_and(|(version, snapshot)| version.written > *snapshot)
     }
 
     /// Returns what has happened since `snapshot` to the row with a stored key, or without one to any row of the table.

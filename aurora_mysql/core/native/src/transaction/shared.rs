@@ -1,7 +1,7 @@
 //! The state that all transactions share. One latch guards it, and is never held while rows are read.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Instant;
 
@@ -116,6 +116,23 @@ impl Shared {
 
     pub fn allocate_owner_id(&self) -> OwnerId {
         OwnerId(self.last_owner.fetch_add(1, Relaxed) + 1)
+    }
+
+    /// Has later commits record their rows for `owner`, and returns the number for the stamp of its snapshot.
+    pub fn watch_versions(&self, owner: OwnerId, lsn: Lsn) -> u64 {
+        let mut versions = self.row_versions.lock().unwrap();
+        self.has_version_watchers.store(true, SeqCst);
+        versions.watch(owner, lsn)
+    }
+
+    pub fn unwatch_versions(&self, owner: OwnerId) {
+        let mut versions = self.row_versions.lock().unwrap();
+        versions.unwatch(owner);
+        self.has_version_watchers.store(versions.is_watched(), SeqCst);
+    }
+
+    pub fn is_written_since(&self, owner: OwnerId, table: TableId, key: &[u8]) -> bool {
+        self.row_versions.lock().unwrap().is_written_since(owner, table, key)
     }
 
     /// Locks the state. A caller that may end a wait or a read view uses `change` instead.

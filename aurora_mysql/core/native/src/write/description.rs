@@ -141,6 +141,8 @@ pub struct ForeignKey {
     pub is_postgresql: bool,
     /// As in PostgreSQL, a child doesn't wait for a parent that another transaction has inserted but not committed.
     pub skips_uncommitted: bool,
+    /// The parent has a unique key besides its primary key. In PostgreSQL, a change of any of them conflicts with a child.
+    pub has_other_unique_keys: bool,
     /// Whether the event loop checks a violation again later: after a deletion, and after any other write.
     pub postpones: (bool, bool),
     /// The child table, which is described when a cascade first reaches it.

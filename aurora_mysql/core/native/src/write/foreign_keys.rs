@@ -96,9 +96,8 @@ impl<'a> Writer<'a> {
             } else {
                 self.lock_row(parent, normalized, mode).await?.is_some()
             };
-            return Ok(
-                exists && !self.context.find_changes(parent.id, || encode_identity(parent, normalized)).may_be_replaced
-            );
+            let changes = self.context.find_changes(parent.id, || encode_identity(parent, normalized));
+            return Ok(exists && !changes.may_be_replaced && !(changes.is_written && key.has_other_unique_keys));
         }
         self.lock_table(parent.id, Mode::KeyShare).await?;
         // Another transaction may have written the parent, and commit it while this one looks or waits.
