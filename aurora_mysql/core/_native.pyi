@@ -909,6 +909,8 @@ class Store:
     #: The runs that merges will take up, unless further writes follow.
     unmerged_runs: int
     merge_steps: int
+    #: The store has given up its saved state for lack of space, and has not been saved since.
+    is_erased: bool
 
     def __init__(self, file: IO[bytes], secret: bytes, cache_bytes: int, limit_bytes: int) -> None: ...
     def read_saved(self) -> tuple[str, list[SavedTable]]:

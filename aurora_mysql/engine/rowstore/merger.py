@@ -11,7 +11,7 @@ from aurora_mysql.util.timers import sleep_aligned
 _CHECK_INTERVAL_S = 1.0
 #: A table counts as quiet once it has had no flush for this long, which exceeds the pause between two regular ones.
 _QUIET_S = 8.0
-#: The files of the saved state keep their space, so the store is saved when merges have replaced 1/N of it.
+#: The files of the saved state keep their space, so the store is saved when merges or drops have replaced 1/N of it.
 #: A small store counts with the second number, or with its limit if that is lower.
 _SAVE_DIVISOR, _MIN_STORE_BYTES = 16, 512 << 20
 
@@ -29,12 +29,17 @@ async def merge_regularly(file: StoreFile, workers: Workers, saver: Saver) -> No
         except (StoreError, OSError) as error:
             file.on_failure(store, error)
             return False
-        if _SAVE_DIVISOR * store.unfreed_bytes > max(store.used_bytes, min(_MIN_STORE_BYTES, file.limit_bytes)):
-            await saver.save(timeout_s=0)
         return has_merged
+
+    async def free_saved_pages() -> None:
+        if (store := file.store) is not None and saver.can_save:
+            size_bytes = max(store.used_bytes, min(_MIN_STORE_BYTES, file.limit_bytes))
+            if _SAVE_DIVISOR * store.unfreed_bytes > size_bytes:
+                await saver.save(timeout_s=0)
 
     while True:
         await sleep_aligned(_CHECK_INTERVAL_S)
         is_due = file.unmerged_runs > 0
-        while is_due:
-            is_due = await try_step()
+        while is_due and await try_step():
+            await free_saved_pages()
+        await free_saved_pages()

@@ -208,6 +208,8 @@ class Saver:
     def _check(self, hold: _Hold) -> None:
         if hold is self._hold and hold.store is not self._file.store:
             self.revoke("the file was discarded")
+        if hold is self._hold and hold.store.is_erased:
+            self.revoke("the file has needed the space of its saved state")
         if hold is self._hold and hold.store.file_bytes > hold.max_bytes:
             self.revoke("the file has grown too much meanwhile")
         if hold.end_reason:

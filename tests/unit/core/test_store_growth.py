@@ -183,6 +183,42 @@ def test_flushes_alone_keep_a_tight_file_usable_although_it_was_saved(store):
     assert all(table.get((key,), lsn)[0] == (key, value) for key, value in rows.items())
 
 
+def save_and_drop_table(store, room_bytes):
+    """Leave a saved state whose 16 MB are no longer needed, and `room_bytes` besides."""
+    table, rng = store.create_table(PLAIN), random.Random(3)
+    table.finish_load(0)
+    write(store, table, 1, (), [(key, rng.randbytes(400)) for key in range(40_000)])
+    store.save("volume", [(table, b"")], False)
+    table.drop()
+    store.flush(1)
+    store.set_file_limit(store.file_bytes + room_bytes)
+
+
+def test_a_save_may_use_the_space_of_the_saved_state(store):
+    save_and_drop_table(store, 1 << 20)
+    table, rng = store.create_table(PLAIN), random.Random(4)
+    table.finish_load(1)
+    table.apply((), [(key, rng.randbytes(400)) for key in range(10_000)], 2, 2)
+    assert store.save("volume", [(table, b"")], False) and not store.is_erased
+
+
+def test_a_load_may_use_the_space_of_the_saved_state(store, parts, tmp_path):
+    save_and_drop_table(store, 1 << 20)
+    load(table := store.create_table(SCHEMA), parts[:2], tmp_path)
+    assert store.is_erased
+    assert_searchable(table, parts[:2])
+
+
+def test_a_flush_merges_in_a_file_that_has_less_room_than_the_reserve(store):
+    table, rng = store.create_table(PLAIN), random.Random(5)
+    table.finish_load(0)
+    for lsn, count in enumerate((40_000, 30_000), 1):
+        write(store, table, lsn, (), [(key, rng.randbytes(400)) for key in range(count)])
+    store.set_file_limit(limit_bytes := store.file_bytes + (1600 << 10))
+    write(store, table, 3, (), rows := [(key, rng.randbytes(400)) for key in range(6000)])
+    assert store.file_bytes <= limit_bytes and all(table.get(row[:1], 3)[0] == row for row in rows)
+
+
 def test_long_keys_are_found_in_both_directions(store):
     table, rng = store.create_table((["bytes"], 1, [], [[(0, None)]], [])), random.Random(4)
     table.finish_load(0)

@@ -133,6 +133,8 @@ def test_an_encrypted_store_is_copied_while_it_changes(tmp_path, monkeypatch):
             flush(pair.writer)
             await pair.writer.save()
             await pair.follow()
+            if progress:  # the socket's buffer could otherwise take the whole file before the reader has a part
+                await until(lambda: pair.warming.copied_share)
             pair.warming.update()
             progress.append((pair.warming.activity, pair.warming.percent))
 
@@ -259,6 +261,26 @@ def test_a_lease_ends_when_the_file_grows_too_much(tmp_path, monkeypatch):
             with pytest.raises(StorageError, match="grown too much"):
                 lease.check()
             assert not store.saver.is_held
+
+    with_pair(tmp_path, work)
+
+
+def test_a_lease_ends_when_a_flush_needs_the_space_of_the_saved_state(tmp_path, monkeypatch):
+    async def work(pair):
+        store = pair.writer.engine.row_store
+        async with store.saver.hold() as lease:
+            native, keys = store.file.store, itertools.count()
+            monkeypatch.setattr(store.file, "update_limit", lambda _: 0)
+            native.set_file_limit(native.file_bytes + (256 << 10))
+            table = native.create_table((["int", "bytes"], 2, [], [[(0, None)]], []))
+            table.finish_load(0)
+            await pair.writer.run("DROP TABLE t")
+            await pair.writer.settle()
+            while not native.is_erased:
+                table.apply((), [(key := next(keys), random.Random(key).randbytes(4000))], 1, 1)
+                native.flush(1 << 40)
+            with pytest.raises(StorageError, match="needed the space"):
+                lease.check()
 
     with_pair(tmp_path, work)
 

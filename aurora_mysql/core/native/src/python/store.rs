@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::path::PathBuf;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -172,6 +172,11 @@ impl Store {
     #[getter]
     fn unmerged_runs(&self) -> usize {
         self.0.count_unmerged()
+    }
+
+    #[getter]
+    fn is_erased(&self) -> bool {
+        self.0.is_erased.load(SeqCst)
     }
 
     #[getter]

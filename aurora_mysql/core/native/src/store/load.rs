@@ -102,6 +102,7 @@ impl Filler {
             && self.rows.spilled.is_empty()
             && [&self.position[..]].into_iter().chain(records.list_keys()).is_sorted_by(|one, next| one < next);
         let is_hot = self.store.file.has_free_cache();
+        self.store.make_room(PART_BYTES.max(records.size_bytes()))?;
         for (key, record) in records.list_pairs() {
             self.table.note_record(Record(record));
             self.collect(key, Record(record))?;
@@ -262,6 +263,9 @@ impl Filler {
     ) -> Result<()> {
         let (mut part_bytes, mut part_keys, mut is_hot) = (0, 0, self.store.file.has_free_cache());
         let mut accept = |key: &[u8], value: &[u8]| {
+            if part_keys == 0 {
+                self.store.make_room(PART_BYTES)?;
+            }
             write(key, value, is_hot)?;
             (part_bytes, part_keys) = (part_bytes + key.len() + value.len(), part_keys + 1);
             if part_bytes >= PART_BYTES {

@@ -24,6 +24,13 @@ const RESERVE_DIVISOR: u64 = 16;
 /// Creating a file costs about as much as merging this much.
 const FILE_COST_BYTES: u64 = STEP_BYTES / 256;
 
+/// A merge runs if it has at most `max_bytes` left, and leaves `reserve_bytes` of the file free.
+#[derive(Clone, Copy)]
+struct Limits {
+    max_bytes: u64,
+    reserve_bytes: u64,
+}
+
 pub struct RunningMerge {
     table: Arc<TableData>,
     index: IndexId,
@@ -62,9 +69,9 @@ impl Store {
     ///
     /// A table counts as quiet after `quiet_time` without writes, and with a time of zero as if it had always been.
     pub fn merge(&self, quiet_time: Duration) -> Result<bool> {
-        let running = &mut self.merges.lock().unwrap();
-        self.start_merges(running, quiet_time, u64::MAX);
-        self.run_merges(running, u64::MAX)
+        let (running, limits) = (&mut self.merges.lock().unwrap(), self.choose_limits(u64::MAX));
+        self.start_merges(running, quiet_time, limits);
+        self.run_merges(running, limits)
     }
 
     /// Runs a flush, and then the merges that must not wait. If the file is full, this frees space and tries again.
@@ -75,8 +82,9 @@ impl Store {
         }?;
         // Otherwise another thread is merging, and takes the small merges next.
         if let Ok(running) = &mut self.merges.try_lock() {
-            self.start_merges(running, Duration::MAX, IMMEDIATE_BYTES);
-            while self.run_merges(running, IMMEDIATE_BYTES)? {}
+            let limits = self.choose_limits(IMMEDIATE_BYTES);
+            self.start_merges(running, Duration::MAX, limits);
+            while self.run_merges(running, limits)? {}
         }
         let is_behind = |table: &Arc<Table>| table.data.trees.get().0.values().any(|tree| tree.runs.len() > MAX_RUNS);
         let min_room_bytes = MAX_MIN_ROOM_BYTES.min(self.file.limit_bytes.load(Relaxed) / MIN_ROOM_DIVISOR);
@@ -86,19 +94,26 @@ impl Store {
         Ok(result)
     }
 
-    /// Gives up the saved state if that frees pages. The alternative would be to give up the whole store.
+    /// Gives up the saved state, the unpublished results of merges and the reserve, instead of the whole store.
     fn free_space(&self) -> Result<()> {
-        while self.release_saved_state()? | self.merge(Duration::MAX)? {}
-        Ok(())
+        let (running, limits) = (&mut self.merges.lock().unwrap(), Limits { max_bytes: u64::MAX, reserve_bytes: 0 });
+        running.clear();
+        loop {
+            let has_released = self.release_saved_state()?;
+            self.start_merges(running, Duration::MAX, limits);
+            if !self.run_merges(running, limits)? && !has_released {
+                return Ok(());
+            }
+        }
     }
 
-    /// Runs merges with at most `max_bytes` left. Returns false if there is none, or one lacks space.
-    fn run_merges(&self, running: &mut Vec<RunningMerge>, max_bytes: u64) -> Result<bool> {
+    /// Runs the merges within the limits. Returns false if there is none, or one lacks space.
+    fn run_merges(&self, running: &mut Vec<RunningMerge>, limits: Limits) -> Result<bool> {
         let mut done_bytes = 0;
         while done_bytes < STEP_BYTES
-            && let Some(mut next) = running.pop_if(|it| it.merge.remaining_bytes <= max_bytes)
+            && let Some(mut next) = running.pop_if(|it| it.merge.remaining_bytes <= limits.max_bytes)
         {
-            if self.measure_spare_bytes() == 0 {
+            if self.measure_spare_bytes(limits) == 0 {
                 // Unless the next save frees pages, the merge is abandoned, which frees its own.
                 running.extend((self.measure_unfreed_bytes() > 0).then_some(next));
                 return Ok(false);
@@ -116,23 +131,27 @@ impl Store {
         Ok(done_bytes > 0)
     }
 
-    /// Adds the due merges of at most `max_bytes` that have enough space. The smallest of all is then last.
-    fn start_merges(&self, running: &mut Vec<RunningMerge>, quiet_time: Duration, max_bytes: u64) {
+    /// Adds the due merges that are within the limits. The smallest of all is then last.
+    fn start_merges(&self, running: &mut Vec<RunningMerge>, quiet_time: Duration, limits: Limits) {
         running.retain(|it| it.merge.locate(it.table.trees.get().get(it.index)).is_some());
         running.sort_by_key(|it| (it.table.id, it.index));
-        let (mut started, spare_bytes, lacks_space) = (Vec::new(), self.measure_spare_bytes(), self.lacks_space());
+        let (mut started, spare_bytes, lacks_space) =
+            (Vec::new(), self.measure_spare_bytes(limits), self.lacks_space());
         for table in self.list_unmerged_tables() {
             let idle_time = table.data.written_at.lock().unwrap().elapsed();
             let quiet_time = if quiet_time.is_zero() { Duration::MAX } else { idle_time.saturating_sub(quiet_time) };
+            // An index build keeps the files that it reads, so rewriting them would only take its room.
+            let keeps_base = lacks_space && !table.unbuilt.read().unwrap().is_empty();
             self.visit_trees(&table, |index, tree, conditions| {
                 let id = (table.data.id, index);
                 let rest = running[running.partition_point(|it| (it.table.id, it.index) < id)..].iter();
                 let busy = rest.take_while(|it| (it.table.id, it.index) == id).filter_map(|it| it.merge.locate(tree));
-                let mut runs = conditions.measure_runs(tree, busy.min().unwrap_or(tree.runs.len()));
+                let free_count = tree.runs.len().saturating_sub(usize::from(keeps_base && index == 0));
+                let mut runs = conditions.measure_runs(tree, busy.min().unwrap_or(free_count));
                 while let Some(count) = plan_merge(&runs, runs.len() == tree.runs.len(), quiet_time, lacks_space) {
                     if conditions.estimate_extra_bytes(tree, count) < spare_bytes {
                         let merge = Merge::new(self.file.clone(), tree, count, conditions);
-                        let is_small = merge.remaining_bytes <= max_bytes;
+                        let is_small = merge.remaining_bytes <= limits.max_bytes;
                         started.extend(is_small.then(|| RunningMerge { table: table.data.clone(), index, merge }));
                         break;
                     }
@@ -159,9 +178,13 @@ impl Store {
         self.file.measure_room_bytes() < self.file.measure_used_bytes() / 2
     }
 
-    fn measure_spare_bytes(&self) -> u64 {
+    fn choose_limits(&self, max_bytes: u64) -> Limits {
         let reserve_bytes = (self.file.limit_bytes.load(Relaxed) / RESERVE_DIVISOR).min(MAX_MIN_ROOM_BYTES / 2);
-        self.file.measure_room_bytes().saturating_sub(reserve_bytes)
+        Limits { max_bytes, reserve_bytes }
+    }
+
+    fn measure_spare_bytes(&self, limits: Limits) -> u64 {
+        self.file.measure_room_bytes().saturating_sub(limits.reserve_bytes)
     }
 }
 

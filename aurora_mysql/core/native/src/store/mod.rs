@@ -27,7 +27,7 @@ mod table;
 mod trees;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 
 use parking_lot::FairMutex;
@@ -50,6 +50,8 @@ pub struct Store {
     write_lock: FairMutex<()>,
     save_lock: Mutex<()>,
     saved: Mutex<SavedFiles>,
+    /// Set before the saved state is erased to free its pages, and until the next save.
+    pub is_erased: AtomicBool,
     /// Held during a step of a merge.
     merges: Mutex<Vec<RunningMerge>>,
     /// The tables for which a merge may be due, or become due without a write.
@@ -72,6 +74,7 @@ impl Store {
             write_lock: FairMutex::default(),
             save_lock: Mutex::default(),
             saved: Mutex::default(),
+            is_erased: false.into(),
             merges: Mutex::default(),
             unmerged_tables: Mutex::default(),
             tables: Mutex::default(),

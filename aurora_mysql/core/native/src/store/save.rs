@@ -74,6 +74,13 @@ pub struct SavedTable {
 impl Store {
     /// Makes `tables` durable, each with a note. Returns false, having done nothing, if one has got a new definition.
     pub fn save(&self, volume: &str, tables: &[(Arc<Table>, Vec<u8>)], spares_disk: bool) -> Result<bool> {
+        match self.try_save(volume, tables, spares_disk) {
+            Err(Error::Full) if self.release_saved_state()? => self.try_save(volume, tables, spares_disk),
+            result => result,
+        }
+    }
+
+    fn try_save(&self, volume: &str, tables: &[(Arc<Table>, Vec<u8>)], spares_disk: bool) -> Result<bool> {
         let _saving = self.save_lock.lock().unwrap();
         self.file.set_spares_disk(spares_disk);
         let writing = self.write_lock.lock();
@@ -88,6 +95,9 @@ impl Store {
         let mut kept = SavedFiles::default();
         let stored = tables.iter().map(|(table, note)| describe_table(table, note, &mut kept.trees)).collect();
         drop(writing);
+        // During a merge, two runs may have the same file.
+        kept.trees.sort_by_key(Arc::as_ptr);
+        kept.trees.dedup_by(|one, other| Arc::ptr_eq(one, other));
         let mut writer = self.open_private_writer();
         for ((table, _), versions) in tables.iter().zip(recent) {
             for (key, version) in versions {
@@ -108,6 +118,7 @@ impl Store {
             return Err(error);
         }
         *self.saved.lock().unwrap() = kept;
+        self.is_erased.store(false, SeqCst);
         self.file.shrink()?;
         Ok(true)
     }
@@ -124,11 +135,21 @@ impl Store {
         let _saving = self.save_lock.lock().unwrap();
         let frees_pages = self.measure_unfreed_bytes() > 0;
         if frees_pages {
+            self.is_erased.store(true, SeqCst);
             self.file.erase_saved_state()?;
             *self.saved.lock().unwrap() = SavedFiles::default();
             self.merge_steps.fetch_add(1, SeqCst);
         }
         Ok(frees_pages)
+    }
+
+    /// Erases the saved state if a load needs its pages for the next `size_bytes`.
+    pub(super) fn make_room(&self, size_bytes: usize) -> Result<()> {
+        // Flushes continue meanwhile.
+        if self.file.measure_room_bytes() < 2 * size_bytes as u64 && self.measure_unfreed_bytes() > 0 {
+            self.release_saved_state()?;
+        }
+        Ok(())
     }
 
     fn open_private_writer(&self) -> RunWriter {
