@@ -274,6 +274,11 @@ class Table:
         return None
 
     @cached_property
+    def plain_unique_indexes(self) -> tuple[Index, ...]:
+        """The unique indexes besides `key_index` that only list columns, unlike a partial or expression index."""
+        return tuple(one for one in self.unique_indexes if one is not self.key_index and not one.postgresql)
+
+    @cached_property
     def unique_indexes(self) -> tuple[Index, ...]:
         """The indexes that a written row must be unique in, `key_index` first.
 

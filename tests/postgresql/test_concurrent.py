@@ -68,6 +68,7 @@ def test_a_warm_insert_keeps_what_it_has_read_before_a_wait(endpoint, reference,
         "DELETE FROM t WHERE noted(id) > 0",
         "SELECT noted(id) FROM t FOR UPDATE",
         "SELECT noted(id) FROM t FOR KEY SHARE",
+        "SELECT id FROM t WHERE id = 1 AND nextval('s') = 1 FOR UPDATE",
         "MERGE INTO t USING (VALUES (1), (2)) AS s (id) ON t.id = s.id WHEN MATCHED THEN UPDATE SET v = noted(5)",
     ],
 )
@@ -82,6 +83,25 @@ def test_a_new_version_with_the_same_values_is_evaluated_again(endpoint, referen
         A {first}
         B {statement}
         A COMMIT""")
+    with closing(Tester(endpoint, reference)) as tester:
+        outcome = tester.replay(script)
+    assert outcome.verdict == Verdict.SAME, describe(script, outcome)
+
+
+@pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ"])
+@pytest.mark.parametrize("order", ["ABAB", "ABBA", "BAAB"])
+def test_a_deferred_key_locks_the_children_when_it_is_checked(endpoint, reference, level, order):
+    left = {"A": ["DELETE FROM parent", "COMMIT"], "B": ["DELETE FROM child", "COMMIT"]}
+    steps = "\n".join(f"{session} {left[session].pop(0)}" for session in order)
+    script = parse_script(f"""
+        schema CREATE TABLE parent (id int PRIMARY KEY)
+        schema CREATE TABLE child (id int PRIMARY KEY, p int REFERENCES parent DEFERRABLE INITIALLY DEFERRED)
+        data INSERT INTO parent VALUES (1)
+        data INSERT INTO child VALUES (1, 1)
+        level {level}
+        A BEGIN
+        B BEGIN
+        {steps}""")
     with closing(Tester(endpoint, reference)) as tester:
         outcome = tester.replay(script)
     assert outcome.verdict == Verdict.SAME, describe(script, outcome)

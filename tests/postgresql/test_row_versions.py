@@ -45,6 +45,10 @@ SCENARIOS = {
         A COMMIT
         B""",
     "a change of another unique key": f"B {RR}\nC UPDATE t SET u = 11 WHERE id = 1{ATTEMPTS}",
+    "a change of a partial unique index": f"""
+        C CREATE UNIQUE INDEX ON t (v) WHERE v > 0
+        B {RR}
+        C UPDATE t SET v = 11 WHERE id = 1{ATTEMPTS}""",
     "an update that changes nothing": f"B {RR}\nC UPDATE t SET v = v WHERE id = 1{ATTEMPTS}",
     "an update that changes nothing in a block": f"""
         B {RR}

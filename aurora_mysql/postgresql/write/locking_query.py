@@ -171,10 +171,8 @@ class LockingQuery:
                         return
 
     def _has_newer_version(self, view: StatementView, candidate: Row) -> bool:
-        """Return True if a row must be evaluated again although its values are the same, which only a call can tell."""
-        return self._calls is not None and any(
-            mark.mode != "KS" and view.has_newer_version(mark.table, mark.get_row(candidate)) for mark in self._marks
-        )
+        marks = (mark for mark in self._marks if mark.mode != "KS")
+        return any(view.has_newer_version(mark.table, mark.get_row(candidate)) for mark in marks)
 
     async def _compute(self, session: Session, params: Parameters, match: Row) -> Row:
         texts = match[self._stored_count :]

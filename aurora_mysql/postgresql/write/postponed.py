@@ -15,7 +15,7 @@ from aurora_mysql.engine.transaction.queries import find_by_columns
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
 from aurora_mysql.postgresql.statement import Session
-from aurora_mysql.postgresql.write.versions import has_visible_parent, require_visible
+from aurora_mysql.postgresql.write.versions import describe_conflict, has_visible_parent, require_visible
 from aurora_mysql.postgresql.write.violations import describe_foreign_key
 from aurora_mysql.sql.context.postponed_key import PostponedKey
 from aurora_mysql.sql.statements.row_writer.foreign_keys import ForeignKeyError, build_postponed_error
@@ -32,7 +32,8 @@ async def check_postponed(session: Session, schema: MirrorSchema, violations: Se
             await time_slice.yield_now()
         # A schema change inserts the newest rows again, whose parents the snapshot may lack.
         uses_snapshot = tx.keeps_view and violation.is_orphan and ctx.draft is None
-        remaining = await recheck_violation(tx, catalog, violation, has_parent if uses_snapshot else None)
+        on_change = describe_conflict if tx.keeps_view and not violation.is_orphan else None
+        remaining = await recheck_violation(tx, catalog, violation, has_parent if uses_snapshot else None, on_change)
         if remaining is not None:
             session.transaction.record_violation(remaining.child, remaining.key)
             error = build_postponed_error(catalog, ctx, remaining)

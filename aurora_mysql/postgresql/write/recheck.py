@@ -1,7 +1,8 @@
 """Evaluate a match of a write or a locking query again for newer versions of its locked rows.
 
 As in PostgreSQL, the rows of the other tables stay those that the search has joined, and subqueries read the
-statement's view. A condition or value that reads none of the changed columns therefore stays as it is.
+statement's view. A condition or value that reads none of the changed columns therefore stays as it is, unless its calls
+have effects.
 """
 
 from __future__ import annotations
@@ -14,8 +15,9 @@ from typing import Any, NamedTuple
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.rows.expressions import Expressions, Readers, Scope, map_rows
 from aurora_mysql.postgresql.statement import Session, Statement
+from aurora_mysql.postgresql.translate.call_counts import has_counted_calls
 from aurora_mysql.postgresql.translate.subqueries import find_assigned_subquery, find_outer_nodes
-from aurora_mysql.postgresql.tree import Node
+from aurora_mysql.postgresql.tree import Node, walk
 from aurora_mysql.redo.record import Row
 
 #: The side of a join that gets NULLs, by JoinType.
@@ -33,7 +35,12 @@ class _Term:
     """A condition or a value, and the positions of a match that it reads."""
 
     def __init__(self, scope: Scope, node: Node, readers: Readers, positions: set[int]) -> None:
-        self._scope, self._node, self._readers, self.positions = scope, node, readers, positions
+        self._scope, self._node, self._readers, self._positions = scope, node, readers, positions
+        has_subquery = any(one["node"] == "SUBLINK" for one in walk(node))
+        self._has_effects = not has_subquery and has_counted_calls(node, scope.builtins)
+
+    def is_affected(self, match: _Match) -> bool:
+        return self._has_effects or not match.changed.isdisjoint(self._positions)
 
     @cached_property
     def expression(self) -> Expressions:
@@ -113,7 +120,7 @@ class Recheck:
         matches = await map_rows(session, lambda change: _apply(*change), changes)
 
         async def compute(term: _Term) -> list[tuple[_Match, str | None]]:
-            affected = [match for match in matches if not match.changed.isdisjoint(term.positions)]
+            affected = list(filter(term.is_affected, matches))
             rows = [tuple(match.values) for match in affected]
             results = await term.expression.evaluate(session, params, rows) if rows else []
             return [(match, text) for match, (text,) in zip(affected, results, strict=True)]

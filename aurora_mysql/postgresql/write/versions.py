@@ -142,4 +142,5 @@ async def _search_snapshot(tx: Transaction, table: Table, columns: Sequence[str]
 
 def _has_same_keys(tx: Transaction, table: Table, one: Row, other: Row) -> bool:
     keys = tx.engine.keys_of(table)
-    return all(read(one) == read(other) for read in (keys.row_key, *keys.unique.values()))
+    readers = (keys.row_key, *(keys.unique[index.name] for index in table.plain_unique_indexes))
+    return all(read(one) == read(other) for read in readers)

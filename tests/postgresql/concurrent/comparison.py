@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from tests.postgresql.concurrent.databases import DEADLOCK, TABLES, WAITS, Event
 from tests.postgresql.concurrent.known import (
+    checks_after_locks,
     finds_duplicate_at_once,
     has_stronger_lock,
     ignores_wait_policy,
@@ -108,6 +109,8 @@ def _judge(script: Script, own: Event, other: Event, ours: list[Event], theirs: 
     waits_longer = own.at != other.at and Event(other.at, WAITS) in before
     is_blocked = own.status in (WAITS, "55P03") and own.status != other.status
     if (waits_longer or is_blocked) and has_stronger_lock(script, before, other.at):
+        return Verdict.KNOWN_LOCK
+    if checks_after_locks(script, own, other):
         return Verdict.KNOWN_LOCK
     if other.status == WAITS and may_skip_table_lock(script, before, other.at):
         return Verdict.KNOWN_LOCK

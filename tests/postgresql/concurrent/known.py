@@ -12,7 +12,6 @@ from tests.postgresql.concurrent.script import Script, list_objects
 
 _KEY = re.compile(r"CREATE TABLE (\w+) .* REFERENCES (\w+)")
 _DEFERRABLE_KEY = re.compile(r"CREATE TABLE (\w+) .* DEFERRABLE( INITIALLY DEFERRED)?")
-_DEFERRED_CHECK = re.compile(r"CREATE TABLE (\w+) .* REFERENCES (\w+) ON DELETE NO ACTION .* INITIALLY DEFERRED")
 _REUSED_KEY = "two rows have one key"
 
 
@@ -61,13 +60,14 @@ def has_stronger_lock(script: Script, before: list[Event], at: int) -> bool:
     if re.search(r"(?s)(LOCK TABLE|FOR (KEY )?SHARE).*(SAVEPOINT|EXCEPTION)|(SAVEPOINT|EXCEPTION).*LOCK TABLE", text):
         return True
     # The shared modes of LOCK TABLE also block locking queries.
-    if " IN SHARE " in text or _has_deferred_reference(script.schema, text):
-        return True
-    # A deferred key locks the children when their parent is deleted, and not when the key is checked.
-    for match in filter(None, map(_DEFERRED_CHECK.match, script.schema)):
-        if f"DELETE FROM {match[2]} " in text and re.match(f"(DELETE FROM|UPDATE) {match[1]} ", script.steps[at].sql):
-            return True
-    return False
+    return " IN SHARE " in text or _has_deferred_reference(script.schema, text)
+
+
+def checks_after_locks(script: Script, own: Event, other: Event) -> bool:
+    """Return whether PostgreSQL rejects an updated row, where the endpoint is still taking that statement's locks."""
+    is_locking = own.status in (WAITS, "40001")
+    is_rejected = other.status == "23514" or "caught 23514" in other.notices
+    return own.at == other.at and is_locking and is_rejected and "UPDATE" in script.steps[own.at].sql
 
 
 def may_skip_table_lock(script: Script, before: list[Event], at: int) -> bool:
@@ -110,12 +110,15 @@ def repeats_parent_check(script: Script, before: list[Event], at: int) -> bool:
 
 
 def finds_duplicate_at_once(script: Script, before: list[Event], own: Event, theirs: list[Event]) -> bool:
-    """Return whether PostgreSQL waits for an update of a duplicate's other columns, and then ends like `own`."""
+    """Return whether PostgreSQL waits for an update of a duplicate's other columns, and then ends like `own`.
+
+    That update may also be a serialization failure then.
+    """
     step, (*_, end) = script.steps[own.at], (event for event in theirs if event.at == own.at)
     others = [script.steps[event.at].sql for event in before if script.steps[event.at].session != step.session]
     is_duplicate = "_u_key" in own.error or bool(re.search(r"CONFLICT( \(u\))? DO NOTHING", step.sql))
     has_update = any(re.search(r"SET [vp] =", sql) for sql in others)
-    return is_duplicate and has_update and (end.status == WAITS or end[:3] == own[:3])
+    return is_duplicate and has_update and (end.status in (WAITS, "40001") or end[:3] == own[:3])
 
 
 def _has_deferred_reference(schema: tuple[str, ...], text: str) -> bool:

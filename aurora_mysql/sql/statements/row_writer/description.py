@@ -266,7 +266,7 @@ class Layout:
             "has_other_types": has_other_types,
             "is_postgresql": self._postpones,
             "skips_uncommitted": self._skips_uncommitted,
-            "has_other_unique_keys": any(index.unique and index.name != "PRIMARY" for index in parent[0].indexes),
+            "has_other_unique_keys": bool(parent[0].plain_unique_indexes),
             "postpones": (after_deletion, after_update),
         }
 

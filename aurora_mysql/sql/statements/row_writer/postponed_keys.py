@@ -10,7 +10,7 @@ from aurora_mysql.engine.keys import make_normalizer
 from aurora_mysql.engine.transaction.locking import get_for_update
 from aurora_mysql.engine.transaction.queries import find_by_columns
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.redo.record import KeyValues
+from aurora_mysql.redo.record import KeyValues, Row
 from aurora_mysql.sql.context.postponed_key import PostponedKey
 
 #: Returns whether a table has a row with these values in these columns, and locks that row.
@@ -18,9 +18,16 @@ HasParent = Callable[[Transaction, Table, Sequence[str], KeyValues], Awaitable[b
 
 
 async def recheck_violation(
-    tx: Transaction, catalog: Catalog, violation: PostponedKey, has_parent: HasParent | None = None
+    tx: Transaction,
+    catalog: Catalog,
+    violation: PostponedKey,
+    has_parent: HasParent | None = None,
+    describe_conflict: Callable[[Row | None], Exception] | None = None,
 ) -> PostponedKey | None:
-    """Return the violation with the current definitions, unless it has been resolved. By default, any parent counts."""
+    """Return the violation with the current definitions, unless it has been resolved. By default, any parent counts.
+
+    With `describe_conflict`, a row that another transaction changes during the wait for its lock is an error.
+    """
     child = catalog.table(violation.child.database, violation.child.name)
     key = next((key for key in (child.foreign_keys if child else ()) if key.name == violation.key.name), None)
     if child is None or key is None:
@@ -33,6 +40,8 @@ async def recheck_violation(
         positions = [table.position[name.lower()] for name in columns]
         for found in await find_by_columns(tx, table, columns, violation.values, collations):
             row = await get_for_update(tx, table, tx.engine.keys_of(table).key_values(found), mode="KS")
+            if row != found and describe_conflict is not None:
+                raise describe_conflict(row)
             if row is not None and normalize([row[at] for at in positions]) == normalize(violation.values):
                 return True
         return False

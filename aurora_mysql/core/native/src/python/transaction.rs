@@ -164,7 +164,7 @@ impl Transaction {
             state.views.insert(id, View { lsn: state.collected_lsn, is_watched: false });
             state.collected_lsn
         };
-        self.core.shared.watch_versions(id, lsn);
+        self.core.shared.watch_versions(id, lsn, true);
         (id, lsn)
     }
 

@@ -200,7 +200,7 @@ impl Transaction {
     /// Has later commits record the rows that they write. This must precede the read view.
     pub fn watch_versions(&mut self, shared: &Shared) {
         let collected_lsn = shared.latch().collected_lsn;
-        self.version_number = Some(shared.watch_versions(self.owner.id, collected_lsn));
+        self.version_number = Some(shared.watch_versions(self.owner.id, collected_lsn, false));
     }
 
     /// Returns what other transactions have done since the read view to a row, or without a key to a table's rows.

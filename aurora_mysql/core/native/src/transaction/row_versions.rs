@@ -63,24 +63,28 @@ pub struct Changes {
 #[derive(Default)]
 pub struct RowVersions {
     snapshots: BTreeMap<OwnerId, Stamp>,
+    /// The snapshots of statements. These ask only for the rows that are known, so they keep none when room is short.
+    statements: BTreeMap<OwnerId, Stamp>,
     tables: HashMap<TableId, TableVersions>,
     last_number: u64,
 }
 
 impl RowVersions {
     pub fn is_watched(&self) -> bool {
-        !self.snapshots.is_empty()
+        !self.snapshots.is_empty() || !self.statements.is_empty()
     }
 
     /// Records the writes from now on, and returns the number for the stamp of a snapshot that is taken next.
-    pub fn watch(&mut self, owner: OwnerId, collected_lsn: Lsn) -> u64 {
-        self.snapshots.insert(owner, (collected_lsn, self.last_number));
+    pub fn watch(&mut self, owner: OwnerId, collected_lsn: Lsn, is_statement: bool) -> u64 {
+        let watchers = if is_statement { &mut self.statements } else { &mut self.snapshots };
+        watchers.insert(owner, (collected_lsn, self.last_number));
         self.last_number
     }
 
     pub fn unwatch(&mut self, owner: OwnerId) {
         self.snapshots.remove(&owner);
-        if self.snapshots.is_empty() {
+        self.statements.remove(&owner);
+        if !self.is_watched() {
             self.tables.clear();
         }
     }
@@ -128,7 +132,7 @@ impl RowVersions {
         if self.count_entries() <= MAX_ROWS {
             return;
         }
-        let oldest = self.snapshots.values().min().copied().unwrap_or_default();
+        let oldest = self.snapshots.values().min().copied().unwrap_or((Lsn(u64::MAX), 0));
         let is_needed = |version: &Version| version.written.max(version.replaced) > oldest;
         self.tables.retain(|_, table| is_needed(&table.newest));
         self.tables.values_mut().for_each(|table| table.rows.retain(|_, version| is_needed(version)));
@@ -140,10 +144,10 @@ impl RowVersions {
         }
     }
 
-    /// Returns true if a row is known to have been updated or deleted since `owner` began to watch.
+    /// Returns true if a row is known to have been updated or deleted since the snapshot of a statement.
     pub fn is_written_since(&self, owner: OwnerId, table: TableId, key: &[u8]) -> bool {
         let version = self.tables.get(&table).and_then(|table| table.rows.get(&hash_key(key)));
-        version.zip(self.snapshots.get(&owner)).is_some_and(|(version, snapshot)| version.written > *snapshot)
+        version.zip(self.statements.get(&owner)).is_some_and(|(version, snapshot)| version.written > *snapshot)
     }
 
     /// Returns what has happened since `snapshot` to the row with a stored key, or without one to any row of the table.
@@ -165,9 +169,22 @@ mod tests {
     use super::*;
 
     #[test]
+    fn an_old_statement_does_not_make_a_table_count_as_written() {
+        let mut versions = RowVersions::default();
+        versions.watch(OwnerId(1), Lsn(1), true);
+        let written_at = |lsn| Version::new((Lsn(lsn), 0), true, false);
+        (0..MAX_ROWS as u64).for_each(|hash| versions.add(TableId(1), Some(hash), written_at(2)));
+        let snapshot = (Lsn(2), versions.watch(OwnerId(2), Lsn(2), false));
+        versions.add(TableId(1), Some(hash_key(b"a")), written_at(3));
+        versions.make_room();
+        assert!(!versions.find_changes(TableId(1), Some(b"b"), snapshot).is_written);
+        assert!(versions.is_written_since(OwnerId(1), TableId(1), b"a"));
+    }
+
+    #[test]
     fn a_table_whose_rows_were_forgotten_counts_as_written() {
         let mut versions = RowVersions::default();
-        let snapshot = (Lsn(5), versions.watch(OwnerId(1), Lsn(5)));
+        let snapshot = (Lsn(5), versions.watch(OwnerId(1), Lsn(5), false));
         let stamp = versions.stamp_without_redo(Lsn(5));
         versions.add(TableId(2), Some(hash_key(b"a")), Version::new(stamp, true, false));
         (0..MAX_ROWS as u64).for_each(|hash| versions.add(TableId(1), Some(hash), Version::new(stamp, true, false)));

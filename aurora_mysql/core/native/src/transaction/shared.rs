@@ -119,10 +119,10 @@ impl Shared {
     }
 
     /// Has later commits record their rows for `owner`, and returns the number for the stamp of its snapshot.
-    pub fn watch_versions(&self, owner: OwnerId, lsn: Lsn) -> u64 {
+    pub fn watch_versions(&self, owner: OwnerId, lsn: Lsn, is_statement: bool) -> u64 {
         let mut versions = self.row_versions.lock().unwrap();
         self.has_version_watchers.store(true, SeqCst);
-        versions.watch(owner, lsn)
+        versions.watch(owner, lsn, is_statement)
     }
 
     pub fn unwatch_versions(&self, owner: OwnerId) {

@@ -190,7 +190,9 @@ impl<'a> Writer<'a> {
             if new.is_some() { (key.on_update, key.postpones.1) } else { (key.on_delete, key.postpones.0) };
         let primary = self.identify(table, &identity.key, candidate).await?;
         let mode = if key.is_postgresql && action == Action::Restrict { Mode::KeyShare } else { Mode::Exclusive };
-        let locked = self.lock_row(identity, primary, mode).await?;
+        // PostgreSQL locks the children of NO ACTION only when it checks the key.
+        let is_locked_later = is_postponed && key.skips_uncommitted;
+        let locked = if is_locked_later { Some(candidate) } else { self.lock_row(identity, primary, mode).await? };
         // With PostgreSQL's snapshot, a child is a conflict even if it has gone or changed during the wait.
         let changes = self.context.find_changes(identity.id, || encode_identity(identity, primary));
         if (changes.is_written || changes.may_be_replaced)
