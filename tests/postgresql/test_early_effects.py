@@ -18,6 +18,15 @@ def test_function_that_reads_tables_takes_no_lock_for_an_unread_row(pg):
     ):
         assert run_statement(pg, f"{query} LIMIT 2") == "0A000"
         assert len(pg.execute(f"{query} LIMIT 4").fetchall()) == 4
+    pg.execute("""CREATE FUNCTION take(int) RETURNS bool LANGUAGE sql
+        AS 'SELECT true FROM (SELECT FROM job WHERE id = $1 FOR UPDATE) q';
+        CREATE FUNCTION estimate(int) RETURNS bool LANGUAGE plpgsql
+        AS 'DECLARE line text; BEGIN EXPLAIN TABLE job INTO line; RETURN true; END'""")
+    cursor = "DECLARE c CURSOR FOR WITH w AS (SELECT {}(id) FROM job) SELECT * FROM w LIMIT 3".format
+    for function, expected in (("take", "0A000"), ("estimate", ("FETCH 1", [[b"t"]]))):
+        pg.execute(f"BEGIN; {cursor(function)}")
+        assert run_statement(pg, "FETCH c") == expected
+        pg.execute("ROLLBACK")
 
 
 def test_cursor_does_not_pause_after_the_effects_of_later_rows(pg):

@@ -89,6 +89,7 @@ def _build_entry(database: MirrorDatabase, statement: Statement, size_chars: int
         changes_settings=any(node.get("funcid") in database.setting_functions for node in nodes),
         calls_functions=bool(called) or any(node["node"] == "COERCETODOMAIN" for node in nodes),
         calls_stable_code=any(one.may_use_tables and not one.is_volatile for one in called),
+        locks_rows=any(node.get("rowMarks") for node in nodes),
     )
 
 

@@ -39,6 +39,7 @@ class CachedStatement:
         has_object_constants: the analysis has looked up a name in a string, as in 'name'::regclass.
         calls_functions: it may call a function that is not built in.
         calls_stable_code: it may call a STABLE function that reads tables.
+        locks_rows: it or one of its subqueries has a locking clause.
     """
 
     statement: Statement
@@ -50,6 +51,7 @@ class CachedStatement:
     changes_settings: bool
     calls_functions: bool
     calls_stable_code: bool
+    locks_rows: bool = False
     plan: Plan | None = None
     #: For a statement without tables, whether the row executor has been tried.
     is_planned: bool = False
@@ -73,6 +75,13 @@ class CachedStatement:
     def only_reads(self) -> bool:
         tree = self.statement.tree
         return tree is not None and tree["commandType"] == SELECT and not tree["hasModifyingCTE"]
+
+    @property
+    def has_effects(self) -> bool:
+        """True if the statement itself may write or lock, whatever its functions do."""
+        if self.statement.keyword == "EXPLAIN":
+            return any(token.name in ("analyze", "analyse") for token in self.statement.tokens)
+        return self.locks_rows or not self.only_reads
 
 
 class Templates:

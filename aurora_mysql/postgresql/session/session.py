@@ -241,7 +241,7 @@ class ClientSession:
         if self.write_context.is_in_query and not entry.only_reads:
             feature = "a function that writes in this part of a query"
             raise unsupported(feature, "Call it in the outermost select list, or in FROM with constant arguments.")
-        self.effect_count += not entry.only_reads
+        self.effect_count += entry.has_effects
         batch, tree = self.write_context.batch, entry.statement.tree
         if batch is not None and entry.reads_tables and tree and self.write_context.view is not batch.view:
             is_plain_insert = tree["commandType"] == INSERT and not tree["onConflict"]
