@@ -24,8 +24,7 @@ class Demand:
         is_deferred: the plan has accepted that. Its stream reads no rows from the engine until it is asked for a batch,
             so other statements may run in between.
         next_rows: unless it is 0, the next batch of a deferred stream may have this many rows at most.
-        first_rows: unless it is None, code runs after it has read this many rows. If the mirror runs the query and
-            can't pause it, the later rows must have no effects.
+        catalog_source: the mirror database whose catalogs a deferred query of code reads, if it reads any.
         late_parameter: set for an INSERT whose ON CONFLICT clause alone reads a WITH query with effects.
     """
 
@@ -34,7 +33,7 @@ class Demand:
     is_stepwise: bool = False
     is_deferred: bool = False
     next_rows: int = 0
-    first_rows: int | None = None
+    catalog_source: object = None
     late_parameter: LateParameter | None = None
 
     def limit(self, count: int | None) -> int | None:

@@ -204,6 +204,7 @@ class WriteContext(NamedTuple):
         postponed: if set, a write adds its AFTER triggers here, because they fire at the end of the whole statement.
         busy_tables: a running statement is writing these tables, so their definitions must stay.
         is_in_query: a query is calling a function, perhaps not once for each row, so that function must not write.
+        is_ahead: a paused query is computing rows that its code may never read, so functions must have no effects.
         is_refresh: the write may change a materialized view.
         demand: says how a cursor or a function reads its query.
         batch: a write is computing all its rows before it stores the first.
@@ -216,6 +217,7 @@ class WriteContext(NamedTuple):
     postponed: Postponed | None = None
     busy_tables: tuple[Table, ...] = ()
     is_in_query: bool = False
+    is_ahead: bool = False
     is_refresh: bool = False
     demand: Demand | None = None
     batch: Batch | None = None
@@ -230,6 +232,7 @@ class _Changes(TypedDict, total=False):
     postponed: Postponed | None
     busy_tables: tuple[Table, ...]
     is_in_query: bool
+    is_ahead: bool
     is_refresh: bool
     demand: Demand | None
     batch: Batch | None

@@ -1,5 +1,6 @@
 """A statement is refused if its functions have had effects earlier than in PostgreSQL, and only then."""
 
+from aurora_mysql.postgresql.session.mirrors import MAX_PAUSED_QUERIES
 from tests.support.postgresql_scripts import run_statement
 
 SCHEMA = """CREATE TABLE job (id int PRIMARY KEY); INSERT INTO job SELECT generate_series(1, 4);
@@ -107,6 +108,27 @@ def test_cursor_may_pause_after_a_function_in_from(pg):
     ):
         pg.execute(f"DO $$ DECLARE r record; BEGIN FOR r IN {query} LOOP EXIT; END LOOP; END $$")
     assert pg.execute("SELECT count(*) FROM done").fetchall() == [(12,)]
+
+
+def test_loop_over_catalogs_has_no_effects_ahead_of_a_schema_change(pg):
+    pg.execute(f"""{SCHEMA}; CREATE INDEX i1 ON done (n); CREATE INDEX i2 ON done (n); CREATE TEMP TABLE seen (t text);
+        CREATE FUNCTION run(sql text) RETURNS void LANGUAGE plpgsql AS 'BEGIN EXECUTE sql; END'""")
+    block = """DO $$ DECLARE r record; BEGIN
+        FOR r IN SELECT oid::regclass::text AS name, {} FROM pg_class WHERE relname IN ('i1', 'i2') ORDER BY relname
+        LOOP INSERT INTO seen VALUES (r.name); {}; END LOOP; ALTER TABLE done ALTER n TYPE numeric; END $$""".format
+    change = "PERFORM run('DROP INDEX ' || r.name); ALTER TABLE done ALTER n TYPE int8"
+    assert run_statement(pg, block("note(1)", change)) == "0A000"
+    pg.execute(block("note(2)", "EXIT"))
+    pg.execute(block("count_done()", change))
+    assert pg.execute("TABLE log").fetchall() == [(2,)]
+    assert pg.execute("SELECT t FROM seen ORDER BY t").fetchall() == [("i1",), ("i1",), ("i2",)]
+
+
+def test_code_pauses_a_limited_number_of_queries(pg):
+    block = """DO $$ DECLARE c refcursor; BEGIN FOR i IN 0..{} LOOP
+        c := NULL; OPEN c FOR SELECT pg_sleep(0) FROM pg_am; {} END LOOP; END $$""".format
+    assert run_statement(pg, block(MAX_PAUSED_QUERIES, "")) == "54000"
+    pg.execute(block(MAX_PAUSED_QUERIES, "CLOSE c;"))
 
 
 def test_query_with_one_group_and_no_aggregate_has_no_effects(pg):

@@ -151,32 +151,3 @@ def test_function_takes_no_lock_for_a_row_that_limit_leaves_unread(pg):
     ):
         assert run_statement(pg, f"{query} LIMIT 2") == "0A000"
         assert len(pg.execute(f"{query} LIMIT 8").fetchall()) in (4, 8)
-
-
-@pytest.mark.parametrize(
-    ("start", "rest", "is_atomic", "first_rows"),
-    [
-        ("FOR x IN EXECUTE '{}' USING abs(0)", "LOOP EXIT; END LOOP", False, 1),
-        ("FOR x IN EXECUTE '{}' USING abs(0)", "LOOP EXIT; END LOOP", True, 10),
-        ("CREATE DOMAIN d AS int; FOR x IN {}", "LOOP EXIT; END LOOP; DROP DOMAIN d", False, 1),
-        ("OPEN c FOR EXECUTE '{}' USING abs(0);", "FETCH c INTO x", True, 0),
-    ],
-)
-def test_code_refuses_effects_for_rows_that_it_cannot_compute_on_demand(pg, oracle, start, rest, is_atomic, first_rows):
-    def write_block(call, row_count, order=""):
-        query = f"SELECT {call} FROM generate_series(1, {row_count}) g {order}"
-        block = f"DO $$ DECLARE x int; c refcursor; BEGIN {start.format(query)} {rest}; END $$"
-        return f"SELECT; {block}" if is_atomic else block
-
-    for connection in (pg, oracle):
-        connection.execute(
-            "CREATE TABLE log (n int);"
-            "CREATE FUNCTION put(int) RETURNS int LANGUAGE sql AS 'INSERT INTO log VALUES ($1) RETURNING n';"
-            "CREATE FUNCTION peek() RETURNS int8 LANGUAGE sql AS 'SELECT count(*) FROM log'"
-        )
-        for arguments in (("put(g)", first_rows), ("put(g)", 11 if first_rows else 0, "ORDER BY 1"), ("peek()", 11)):
-            connection.execute(write_block(*arguments))
-    for _ in range(WARM_EXECUTIONS):
-        assert run_statement(pg, write_block("put(g)", first_rows + 1)) == "0A000"
-    stored = "SELECT array_agg(n ORDER BY n) FROM log"
-    assert run_statement(pg, stored) == run_statement(oracle, stored)

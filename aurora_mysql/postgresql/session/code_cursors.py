@@ -11,11 +11,13 @@ from collections.abc import Sequence
 
 from aurora_mysql.postgresql.code.requests import CURSOR_MARK, LOOP_ROWS, REPEAT_MARK, Options, write_request
 from aurora_mysql.postgresql.demand import Demand
+from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.lexer import quote_literal
 from aurora_mysql.postgresql.rows.results import decode_texts
 from aurora_mysql.postgresql.session.portals import Portal
 from aurora_mysql.postgresql.session.state import CommandSession
-from aurora_mysql.postgresql.statement import Outcome, Statement
+from aurora_mysql.postgresql.statement import Outcome, Statement, change_write_context
+from aurora_mysql.postgresql.tree import walk
 
 
 async def open_cursor(
@@ -25,12 +27,28 @@ async def open_cursor(
     name, depth = uuid.uuid4().hex, len(session.transaction.savepoints)
     portal = Portal(session.prepared.describe(statement), (), (), depth, demand=demand, owner=owner)
     portal.start(outcome)
+    if session.database.is_private and statement.tree and not statement.schema.find_user_tables(statement.tree):
+        demand.catalog_source = session.database if any(node.get("relid") for node in walk(statement.tree)) else None
     try:
         await session.portals.add(name, portal)
     except BaseException:
         await portal.close_stream()
         raise
     return name
+
+
+async def finish_catalog_queries(session: CommandSession, change: Statement) -> None:
+    """Prepare for a schema change. The mirror would wait for the locks of paused queries, and replace their objects."""
+    words = [token.keyword for token in change.tokens[:4]]
+    if session.database.is_private and not (words[0] == "COMMENT" or (words[0] == "CREATE" and "TABLE" in words)):
+        with session.code_views.protect(), change_write_context(session, is_ahead=True):
+            await session.portals.buffer_catalog_queries(session.database)
+
+
+def refuse_effect_ahead(session: CommandSession) -> None:
+    if session.write_context.is_ahead:
+        feature = "a function with effects in a query of the catalogs whose loop or cursor spans a schema change"
+        raise unsupported(feature, "Call it in the loop's body, or after FETCH.")
 
 
 def write_cursor_query(name: str, items: Sequence[str], *, is_loop: bool, reads_ahead: bool) -> str:

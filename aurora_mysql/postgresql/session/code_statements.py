@@ -18,7 +18,7 @@ from aurora_mysql.postgresql.code.clock_keywords import pin_clock
 from aurora_mysql.postgresql.code.embedded_sql import QUERY_KEYWORDS, WRITE_KEYWORDS, Names, needs_session
 from aurora_mysql.postgresql.code.loop_rows import write_repetition
 from aurora_mysql.postgresql.code.plpgsql import rewrite_block
-from aurora_mysql.postgresql.code.requests import LOOP_ROWS, REPEAT_MARK, VARIABLE, Options
+from aurora_mysql.postgresql.code.requests import REPEAT_MARK, VARIABLE, Options
 from aurora_mysql.postgresql.code.routines import read_dollar_string, read_routine
 from aurora_mysql.postgresql.code.setting_names import find_setting
 from aurora_mysql.postgresql.demand import Demand
@@ -226,10 +226,6 @@ async def _run_statement(
         is_checked = options.use == "first" and not options.is_dynamic and _find_row_check(session) is not None
         options = options._replace(max_rows=2) if is_checked else options
         demand = Demand(statement.sql, options.max_rows, is_stepwise=options.use in ("loop", "cursor"))
-        if options.use == "loop":
-            demand.first_rows = LOOP_ROWS[0] if _reads_ahead(session, options) else 1
-        elif options.use == "cursor":
-            demand.first_rows = 0
         with change_write_context(session, demand=demand):
             outcome = await session.run_in_code(entry, params)
         if demand.is_deferred:

@@ -13,6 +13,7 @@ from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.messages import encode_notice
 from aurora_mysql.postgresql.mirror.callbacks import Undo, list_frames
 from aurora_mysql.postgresql.sequences import AnySequence, get_counters, get_name
+from aurora_mysql.postgresql.session.code_cursors import refuse_effect_ahead
 from aurora_mysql.postgresql.session.code_statements import run_for_code
 from aurora_mysql.postgresql.session.recording import convert_exception
 from aurora_mysql.postgresql.session.state import CommandSession
@@ -56,7 +57,9 @@ class SessionCaller:
 async def _answer_call(session: CommandSession, name: str, arguments: Sequence[str | None]) -> str:
     """Return the text of a function's result. A user's function can make up a call, so nothing is taken for granted."""
     transaction = session.transaction
-    session.effect_count += name in ("pg_notify", "setval") or "advisory" in name
+    if name in ("pg_notify", "setval", "nextval") or "advisory" in name:
+        refuse_effect_ahead(session)
+        session.effect_count += name != "nextval"
     match name, *arguments:
         case "pg_notify", channel, payload:
             transaction.require_writer("NOTIFY")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterator, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass, field
 from random import Random, SystemRandom
@@ -14,12 +14,17 @@ from aurora_mysql.postgresql.lexer import tokenize
 from aurora_mysql.postgresql.mirror.clock import write_begin
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection
 from aurora_mysql.postgresql.mirror.databases import MirrorDatabase, MirrorDatabases
+from aurora_mysql.postgresql.session.portals import Portals
 from aurora_mysql.postgresql.session.settings import ChangedSetting, Settings, is_custom, write_local_settings
 from aurora_mysql.postgresql.session.transaction import SessionTransaction
+from aurora_mysql.postgresql.statement import Outcome, RowBatch
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.util.closing_stream import ClosingStream, close
 
 #: Each level of statements in code keeps a process of the mirror busy.
 MAX_CODE_DEPTH = 16
+#: So does each query that the mirror has paused for a loop or a cursor of code.
+MAX_PAUSED_QUERIES = 16
 
 
 @dataclass
@@ -48,6 +53,7 @@ class SessionMirrors:
         ctx: SessionContext,
         transaction: SessionTransaction,
         settings: Settings,
+        portals: Portals,
         own: MirrorConnection,
         database: MirrorDatabase,
         databases: MirrorDatabases,
@@ -55,7 +61,8 @@ class SessionMirrors:
         self._engine, self._ctx, self._transaction, self._settings = engine, ctx, transaction, settings
         self.current = self.own = own
         self.database = self._own_database = database
-        self._databases = databases
+        self._databases, self._portals = databases, portals
+        self._paused_count = 0
         self._level = _Level()
         self._own_account = self._account = ctx.user.user, ctx.user.host
         #: The databases that are held until the transaction ends, by the account and whether they are private.
@@ -105,8 +112,12 @@ class SessionMirrors:
             await self._give_back(level)
             level.connection = await self._borrow(database, level)
             level.database = database
+        await self._switch_to(level)
+
+    async def _switch_to(self, level: _Level) -> None:
         assert level.connection is not None
-        self.current, self.database = level.connection, database
+        assert level.database is not None
+        self.current, self.database = level.connection, level.database
         settings = self._settings.export() | {"search_path": self.search_path}
         if settings != level.settings:
             level.settings = settings
@@ -151,6 +162,8 @@ class SessionMirrors:
     async def _give_back(self, level: _Level) -> None:
         connection, database = level.connection, level.database
         level.connection = level.database = None
+        if connection is not None:
+            await self._portals.close_code_cursors(connection)
         if connection is None or database is None or connection.is_closed:
             return
         connection.caller = None
@@ -192,6 +205,55 @@ class SessionMirrors:
             finally:
                 self._level, self.current, self.database = outer
                 await self._give_back(level)
+
+    async def open_paused(self, start: Callable[[MirrorConnection], Awaitable[Outcome]]) -> Outcome:
+        """Start a deferred query of code on a connection of its own, because each request gives back its connection."""
+        if self._paused_count >= MAX_PAUSED_QUERIES:
+            message = f"code may have {MAX_PAUSED_QUERIES} open queries at most that call functions and read no tables"
+            raise PgError("54000", message, hint="Close a cursor.")
+        level = _Level(self._level.depth, database=self.database)
+        connection = level.connection = await self._borrow(self.database, level)
+        connection.runs_code, connection.counts_table_uses = self.current.runs_code, self.current.counts_table_uses
+        self._paused_count += 1
+        rows: RowBatch | AsyncIterator[RowBatch] | None = None
+
+        async def release() -> None:
+            self._paused_count -= 1
+            try:
+                await close(rows)
+            finally:
+                await self._give_back(level)
+
+        async def read(batches: AsyncIterator[RowBatch]) -> AsyncIterator[RowBatch]:
+            while True:
+                async with self._resume(level):
+                    batch = await anext(batches, None)
+                if batch is None:
+                    return
+                yield batch
+
+        try:
+            async with self._resume(level):
+                outcome = await start(connection)
+        except BaseException:
+            await release()
+            raise
+        rows = outcome.rows
+        assert isinstance(rows, AsyncIterator)
+        return Outcome(outcome.tag, ClosingStream(read(rows), release))
+
+    @asynccontextmanager
+    async def _resume(self, level: _Level) -> AsyncIterator[None]:
+        """Make a paused query's connection the current one, and pass on the settings that its functions change."""
+        outer, database = self.current, self.database
+        level.settings = {}  # The earlier rows may have changed them.
+        try:
+            await self._switch_to(level)
+            yield
+            outer.code_settings = self.current.code_settings or outer.code_settings
+            self.current.custom_settings.update(filter(is_custom, outer.code_settings))
+        finally:
+            self.current, self.database = outer, database
 
     @contextmanager
     def _switch_account(self, account: tuple[str, str] | None) -> Iterator[None]:

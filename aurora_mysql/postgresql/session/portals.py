@@ -48,7 +48,10 @@ class Portal:
     stream: AsyncIterator[RowBatch] | None = None
     batches: deque[RowBatch] = field(default_factory=deque)
     demand: Demand = field(default_factory=Demand)
+    #: Also set while the stream computes a batch.
     has_failed: bool = False
+    #: The rows after `batches` were computed ahead, and have raised this error.
+    later_error: PgError | None = None
     #: For a cursor of PL/pgSQL, the connection to the mirror that runs the code.
     owner: object = None
 
@@ -83,6 +86,8 @@ class Portal:
 
     async def fetch(self, max_rows: int) -> RowBatch | None:
         """Return some rows, or None at the end. `max_rows` 0 means no limit."""
+        if self.later_error is not None and not self.batches:
+            raise self.later_error
         if self.has_failed:
             raise PgError("55000", "the cursor cannot be run after its error")
         if not self.batches and self.stream is not None:
@@ -174,6 +179,17 @@ class Portals:
         for portal in self._by_name.values():
             if not portal.is_deferred:
                 await self._buffer(portal)
+
+    async def buffer_catalog_queries(self, database: object) -> None:
+        """Read the rest of the paused queries of a mirror's catalogs. The code may never fetch a row that fails."""
+        for portal in [one for one in self._by_name.values() if one.demand.catalog_source is database]:
+            try:
+                await self._buffer(portal)
+            except PgError as error:
+                if error.is_fatal or error.sqlstate == "57014":
+                    raise
+                portal.later_error, portal.has_failed = error, False
+                await portal.close_stream()
 
     async def _buffer(self, portal: Portal) -> None:
         size_bytes = 0 if portal.stream is None else self._measure()

@@ -7,7 +7,6 @@ from collections.abc import AsyncIterator, Sequence
 
 from aurora_mysql.postgresql import messages
 from aurora_mysql.postgresql.code.clock_keywords import pin_clock
-from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.mirror.builtins import load_builtins
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection, Parameters, Response, encode_portal
 from aurora_mysql.postgresql.statement import Outcome, RowBatch, Session, Statement, get_demand
@@ -18,6 +17,13 @@ _FIRST_BATCH_ROWS, _MAX_BATCH_ROWS, _BATCH_BYTES = 200, 10_000, 1 << 20
 _portal_numbers = itertools.count()
 
 
+async def must_defer(session: Session, statement: Statement) -> bool:
+    """Return True if a cursor reads the statement, and could tell when the mirror computes each row."""
+    if not get_demand(session, statement).is_stepwise:
+        return False
+    return has_counted_calls(statement.tree, await load_builtins(session.mirror, statement.schema.added))
+
+
 async def relay(
     session: Session,
     mirror: MirrorConnection,
@@ -25,9 +31,9 @@ async def relay(
     params: Parameters,
     formats: Sequence[int],
     *,
-    can_defer: bool = False,
+    defers: bool = False,
 ) -> Outcome:
-    """`can_defer` says that the connection stays with the session, so that a cursor can continue there later."""
+    """If the call `defers` the rows, the connection must stay in its transaction until the stream is closed."""
     name = f"relay{next(_portal_numbers)}"
 
     async def fetch(request: bytes, max_rows: int) -> Response:
@@ -40,15 +46,8 @@ async def relay(
         while not response.tag:
             yield (batch := _join_rows(response))
             max_rows = min(_MAX_BATCH_ROWS, 1 + _BATCH_BYTES * batch.row_count // len(batch.data))
-            effect_count = session.effect_count
             response = await fetch(b"", max_rows)
-            check_no_effects(effect_count)
         yield _join_rows(response)
-
-    def check_no_effects(earlier_count: int) -> None:
-        if first_rows is not None and session.effect_count > earlier_count:
-            feature = "calling a function with effects for rows that this FOR loop or cursor has not read yet"
-            raise unsupported(feature, "Call it in the loop's body, or after FETCH.")
 
     async def close_portal() -> None:
         await mirror.close_portal(name)
@@ -62,25 +61,17 @@ async def relay(
 
     sql = statement.sql if statement.tree is None else pin_clock(statement.sql)
     portal, demand = encode_portal(sql, params, statement.param_types, formats, name), get_demand(session, statement)
-    if demand.is_stepwise and can_defer and await _has_counted_calls(mirror, statement):
+    if defers:
         runs_code = mirror.runs_code
         await mirror.request(portal)
         demand.is_deferred = True
         return Outcome("SELECT", ClosingStream(stream_on_demand(), close_portal))
-    is_checked = demand.first_rows is not None and await _has_counted_calls(mirror, statement)
-    first_rows, earlier_count = demand.first_rows if is_checked else None, session.effect_count
-    first = await fetch(portal, demand.max_rows or first_rows or _FIRST_BATCH_ROWS)
-    if first_rows == 0:
-        check_no_effects(earlier_count)
+    first = await fetch(portal, demand.max_rows or _FIRST_BATCH_ROWS)
     tag = "SELECT" if statement.tree is not None else first.tag or statement.keyword
     if not first.tag and not demand.max_rows:
         return Outcome(tag, ClosingStream(stream(first), close_portal))
     await close_portal()
     return Outcome(tag, _join_rows(first))
-
-
-async def _has_counted_calls(mirror: MirrorConnection, statement: Statement) -> bool:
-    return has_counted_calls(statement.tree, await load_builtins(mirror, statement.schema.added))
 
 
 def _join_rows(response: Response) -> RowBatch:

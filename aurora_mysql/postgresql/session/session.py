@@ -31,13 +31,14 @@ from aurora_mysql.postgresql.session import cursors
 from aurora_mysql.postgresql.session.analyser import ENDING_KEYWORDS, Analyser
 from aurora_mysql.postgresql.session.analysis import reads_like_literals
 from aurora_mysql.postgresql.session.cache import CachedStatement, StatementCache
+from aurora_mysql.postgresql.session.code_cursors import finish_catalog_queries, refuse_effect_ahead
 from aurora_mysql.postgresql.session.code_statements import run_block
 from aurora_mysql.postgresql.session.commands import run_command
 from aurora_mysql.postgresql.session.mirrors import SessionMirrors
 from aurora_mysql.postgresql.session.notifications import NotificationHub
 from aurora_mysql.postgresql.session.portals import Portals
 from aurora_mysql.postgresql.session.prepared import PreparedStatements
-from aurora_mysql.postgresql.session.relay import relay
+from aurora_mysql.postgresql.session.relay import must_defer, relay
 from aurora_mysql.postgresql.session.serial_order import SerialOrder
 from aurora_mysql.postgresql.session.settings import Settings, write_settings
 from aurora_mysql.postgresql.session.shape_recorder import record_shape
@@ -53,7 +54,6 @@ from aurora_mysql.postgresql.statement import (
     Statement,
     WriteContext,
     change_write_context,
-    get_demand,
 )
 from aurora_mysql.postgresql.tree import ACL_INSERT, INSERT, SELECT
 from aurora_mysql.postgresql.write.lazy_queries import refuse_unread_sources
@@ -112,7 +112,9 @@ class ClientSession:
             executor.services, ctx, client, mirror, self.settings, self.portals, shared.hub, shared.serial_order
         )
         engine, transaction, settings = executor.engine, self.transaction, self.settings
-        self.mirrors = SessionMirrors(engine, ctx, transaction, settings, mirror, database, shared.databases)
+        self.mirrors = SessionMirrors(
+            engine, ctx, transaction, settings, self.portals, mirror, database, shared.databases
+        )
         self.prepared = PreparedStatements(self.portals)
         self.analyser = Analyser(engine, ctx, transaction, settings, self.mirrors, self.prepared, shared.cache)
         transaction.on_end, transaction.before_commit = self.mirrors.end_private, self._prepare_commit
@@ -241,7 +243,9 @@ class ClientSession:
         if self.write_context.is_in_query and not entry.only_reads:
             feature = "a function that writes in this part of a query"
             raise unsupported(feature, "Call it in the outermost select list, or in FROM with constant arguments.")
-        self.effect_count += entry.has_effects
+        if entry.has_effects:
+            refuse_effect_ahead(self)
+            self.effect_count += 1
         batch, tree = self.write_context.batch, entry.statement.tree
         if batch is not None and entry.reads_tables and tree and self.write_context.view is not batch.view:
             is_plain_insert = tree["commandType"] == INSERT and not tree["onConflict"]
@@ -296,12 +300,14 @@ class ClientSession:
             self.transaction.refuse_read_only(statement.keyword)
             if command in ("CREATE DATABASE", "DROP DATABASE") and not self.is_only_statement:
                 self.transaction.refuse_batch(command)
+            await finish_catalog_queries(self, statement)
             return await (await plan_ddl(self, statement)).run(self, (), ())
         if statement.keyword not in ("DO", "CALL"):
             return await run_command(self, statement, params, formats)
         if self.transaction.keeps_snapshot:
             await self.transaction.enter_engine()
-        with change_write_context(self, is_atomic=self.mirrors.is_in_code or not self.is_only_statement):
+        is_atomic = self.mirrors.is_in_code or self.transaction.is_block or self.is_in_batch
+        with change_write_context(self, is_atomic=is_atomic):
             if statement.keyword == "DO":
                 return await run_block(self, statement)
             return await run_command(self, statement, params, formats)
@@ -344,10 +350,10 @@ class ClientSession:
             return Outcome("SELECT", rows)
         changes_own = entry.changes_settings and not self.mirrors.is_in_code
         mirror = self.mirrors.own if changes_own else self.mirror
-        can_defer = not (changes_own or self.mirrors.is_in_code)
-        outcome = await relay(self, mirror, entry.statement, params, formats, can_defer=can_defer)
-        if get_demand(self, entry.statement).is_deferred:
-            return outcome
+        if not changes_own and await must_defer(self, entry.statement):
+            start = partial(relay, self, statement=entry.statement, params=params, formats=formats, defers=True)
+            return await (self.mirrors.open_paused(start) if self.mirrors.is_in_code else start(mirror))
+        outcome = await relay(self, mirror, entry.statement, params, formats)
         if entry.calls_functions and not changes_own and not isinstance(outcome.rows, RowBatch):
             outcome.rows = await read_all(self, outcome)  # The functions must not run during a later statement.
         elif changes_own:

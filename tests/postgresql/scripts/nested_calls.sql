@@ -212,3 +212,31 @@ DO $$ DECLARE a int; BEGIN
     PERFORM put(0);
 END $$;
 SELECT array_agg((id, n) ORDER BY id) FROM log;
+TRUNCATE log;
+CREATE SEQUENCE s;
+CREATE FUNCTION peek() RETURNS int LANGUAGE sql AS 'SELECT count(*)::int FROM log';
+CREATE PROCEDURE pause() LANGUAGE plpgsql AS $$
+DECLARE a int; b int; c refcursor;
+BEGIN
+    FOR a IN EXECUTE 'SELECT put(g) FROM generate_series(1, $1) g' USING abs(12) LOOP EXIT WHEN put(-a) = -2; END LOOP;
+    FOR a IN SELECT peek() FROM pg_class WHERE relname IN ('log', 's') LOOP PERFORM put(a); END LOOP;
+    FOR a IN SELECT nextval('s') FROM pg_class LOOP EXIT WHEN put(currval('s')::int) > a; EXIT WHEN a % 2 = 0; END LOOP;
+    FOR a IN SELECT setval(pg_get_serial_sequence(table_name, column_name), 900) FROM information_schema.columns
+        WHERE table_name = 'log' LOOP END LOOP;
+    OPEN c FOR EXECUTE 'SELECT put(peek()), set_config($1, current_setting($1) || g, true) FROM generate_series(1, 3) g'
+        USING lower('app.n');
+    FOR b IN 1..2 LOOP
+        SET LOCAL app.n = 7;
+        FETCH c INTO a;
+        PERFORM put(current_setting('app.n')::int);
+    END LOOP;
+END $$;
+CALL pause();
+BEGIN;
+CALL pause();
+COMMIT;
+DO $$ DECLARE a int; BEGIN
+    CREATE DOMAIN d AS int;
+    FOR a IN SELECT put(g::d) FROM generate_series(1, 3) g LOOP EXIT WHEN a = 2; END LOOP;
+END $$;
+SELECT array_agg(n ORDER BY id), nextval('s') FROM log;
