@@ -1,4 +1,4 @@
-"""Keep a query of PL/pgSQL's FOR or OPEN in the session, if it calls functions or locks rows as it is read.
+"""Keep a query of PL/pgSQL's FOR or OPEN in the session, if it writes, calls functions or locks rows as it is read.
 
 The code gets a recursive query instead of the rows. Each of its steps asks the session for more.
 """
@@ -7,17 +7,31 @@ from __future__ import annotations
 
 import json
 import uuid
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
 
 from aurora_mysql.postgresql.code.requests import CURSOR_MARK, LOOP_ROWS, REPEAT_MARK, Options, write_request
 from aurora_mysql.postgresql.demand import Demand
 from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.lexer import quote_literal
-from aurora_mysql.postgresql.rows.results import decode_texts
+from aurora_mysql.postgresql.mirror.connection import Parameters
+from aurora_mysql.postgresql.rows.results import decode_texts, open_batches, read_all
 from aurora_mysql.postgresql.session.portals import Portal
 from aurora_mysql.postgresql.session.state import CommandSession
-from aurora_mysql.postgresql.statement import Outcome, Statement, change_write_context
+from aurora_mysql.postgresql.statement import Outcome, RowBatch, Statement, change_write_context
 from aurora_mysql.postgresql.tree import walk
+
+
+async def run_at_first_fetch(
+    session: CommandSession, statement: Statement, params: Parameters
+) -> AsyncIterator[RowBatch]:
+    """Yield the rows of a cursor's write. Like PostgreSQL, the first fetch runs all of it, in a new read view."""
+    entry = await session.analyser.revalidate(session.prepared.describe(statement))
+    with change_write_context(session, view=None, demand=Demand()):
+        outcome = await session.run_in_code(entry, params)
+        rows = await read_all(session, outcome)
+    async with open_batches(Outcome(outcome.tag, rows)) as batches:
+        async for batch in batches:
+            yield batch
 
 
 async def open_cursor(

@@ -34,7 +34,12 @@ from aurora_mysql.postgresql.lexer import (
 from aurora_mysql.postgresql.mirror.builtins import load_builtins
 from aurora_mysql.postgresql.mirror.routine_access import RoutineAccess
 from aurora_mysql.postgresql.rows.results import decode_texts, open_batches
-from aurora_mysql.postgresql.session.code_cursors import open_cursor, read_cursor, write_cursor_query
+from aurora_mysql.postgresql.session.code_cursors import (
+    open_cursor,
+    read_cursor,
+    run_at_first_fetch,
+    write_cursor_query,
+)
 from aurora_mysql.postgresql.session.code_variables import (
     Template,
     Variable,
@@ -226,8 +231,11 @@ async def _run_statement(
         is_checked = options.use == "first" and not options.is_dynamic and _find_row_check(session) is not None
         options = options._replace(max_rows=2) if is_checked else options
         demand = Demand(statement.sql, options.max_rows, is_stepwise=options.use in ("loop", "cursor"))
-        with change_write_context(session, demand=demand):
-            outcome = await session.run_in_code(entry, params)
+        if options.use == "cursor" and not entry.only_reads and statement.fields is not None:
+            outcome, demand.is_deferred = Outcome("SELECT", run_at_first_fetch(session, statement, params)), True
+        else:
+            with change_write_context(session, demand=demand):
+                outcome = await session.run_in_code(entry, params)
         if demand.is_deferred:
             return _Result(statement, [], 0, await open_cursor(session, owner, statement, outcome, demand))
         return await _read_result(options, statement, outcome)

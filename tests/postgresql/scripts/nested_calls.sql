@@ -240,3 +240,16 @@ DO $$ DECLARE a int; BEGIN
     FOR a IN SELECT put(g::d) FROM generate_series(1, 3) g LOOP EXIT WHEN a = 2; END LOOP;
 END $$;
 SELECT array_agg(n ORDER BY id), nextval('s') FROM log;
+TRUNCATE log;
+DO $$ DECLARE a int := 1; c refcursor; BEGIN
+    OPEN c FOR INSERT INTO log (n) VALUES (-1) RETURNING n; CLOSE c;
+    OPEN c FOR WITH w AS (INSERT INTO log (n) VALUES (-2) RETURNING n) SELECT n FROM w; CLOSE c;
+    OPEN c FOR EXPLAIN ANALYZE INSERT INTO log (n) VALUES (-3); CLOSE c;
+    OPEN c FOR EXECUTE 'UPDATE log SET n = n + $1 RETURNING n / n' USING a;
+    INSERT INTO log (n) VALUES (10), (20);
+    a := 5;
+    FETCH c INTO a;
+    PERFORM put(a);
+    FOR a IN INSERT INTO log (n) VALUES (30), (40) RETURNING n LOOP EXIT; END LOOP;
+END $$;
+SELECT array_agg((id, n) ORDER BY id) FROM log;
