@@ -6,16 +6,25 @@ The query repeats each row to fill one read, and the loop skips the copies. See 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import groupby
 
 from aurora_mysql.postgresql.code.announcements import list_calls, write_names
 from aurora_mysql.postgresql.code.embedded_sql import QUERY_KEYWORDS
 from aurora_mysql.postgresql.code.requests import LOOP_ROWS
 from aurora_mysql.postgresql.lexer import Token
 
+_OPERATOR_CHARACTERS = frozenset("+-*/<>=~!@#%^&|`?")
+
+
+def list_operators(tokens: Sequence[Token]) -> set[str]:
+    """Return the sequences of operator characters in a query. Each may have several operators."""
+    groups = groupby((one.text for one in tokens), _OPERATOR_CHARACTERS.__contains__)
+    return {"".join(texts) for is_operator, texts in groups if is_operator}
+
 
 def write_effect_test(query: Sequence[Token]) -> str:
-    """Return the condition that a query may call a function with effects, or '' if it has no calls."""
-    names = {one.name for one in list_calls(query)}
+    """Return the condition that a query may call a function with effects, or '' if it has no calls or operators."""
+    names = {one.name for one in list_calls(query)} | list_operators(query)
     return (
         f"pg_catalog.mirror_has_effects({write_names(names)})" if names and query[0].keyword in QUERY_KEYWORDS else ""
     )

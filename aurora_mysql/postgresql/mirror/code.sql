@@ -159,9 +159,12 @@ BEGIN
 END $$;
 
 -- Unlike mirror_has_both(), this counts the functions that the session answers, such as nextval().
+-- A name may also be a sequence of operators.
 CREATE FUNCTION mirror_has_effects(names name[]) RETURNS bool IMMUTABLE SET search_path = pg_catalog, pg_temp
 LANGUAGE plpgsql AS $$
 BEGIN
+    names := names || ARRAY(SELECT proname FROM pg_operator o JOIN pg_proc p ON p.oid = oprcode
+        WHERE o.oid >= 16384 AND strpos(names::text, oprname) > 0);
     RETURN EXISTS (SELECT FROM pg_proc WHERE proname = ANY (names) AND provolatile = 'v'
         AND prolang NOT IN (12, 13) AND (prosrc = '' OR prosrc LIKE '%(%'));
 END $$;

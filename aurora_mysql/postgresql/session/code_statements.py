@@ -16,7 +16,7 @@ from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.code.announcements import list_calls
 from aurora_mysql.postgresql.code.clock_keywords import pin_clock
 from aurora_mysql.postgresql.code.embedded_sql import QUERY_KEYWORDS, WRITE_KEYWORDS, Names, needs_session
-from aurora_mysql.postgresql.code.loop_rows import write_repetition
+from aurora_mysql.postgresql.code.loop_rows import list_operators, write_repetition
 from aurora_mysql.postgresql.code.plpgsql import rewrite_block
 from aurora_mysql.postgresql.code.requests import REPEAT_MARK, VARIABLE, Options
 from aurora_mysql.postgresql.code.routines import read_dollar_string, read_routine
@@ -66,6 +66,8 @@ _OTHER_STATEMENTS = (
 )
 _TYPES_WITHOUT_INPUT = ("pg_node_tree", "anyarray", "aclitem", "aclitem[]")
 _BLOCK_PRIVILEGES = ("CREATE", "ALTER")
+#: These built-in functions change the session's state, or read what a loop's body may change.
+_SESSION_FUNCTION = re.compile(r"(next|curr|last|set)val|set_config|setseed|pg_notify|pg_(try_)?advisory_.*")
 
 
 class _Result(NamedTuple):
@@ -168,9 +170,12 @@ def _reads_ahead(session: CommandSession, options: Options) -> bool:
 async def _repeat_rows(session: CommandSession, sql: str) -> str:
     """Return the text of EXECUTE for a loop that must not call functions with effects ahead of its body."""
     tokens = next(filter(None, split_tokens(list(tokenize(sql)), ";")))
-    added = (await session.database.refresh(session.ctx)).added.functions.values()
-    counted = {"nextval", "setval", *(one.name.partition(".")[2] for one in added if is_counted(one))}
-    if tokens[0].keyword not in QUERY_KEYWORDS or counted.isdisjoint(one.name for one in list_calls(tokens)):
+    added = (await session.database.refresh(session.ctx)).added
+    counted = {one.name.partition(".")[2] for one in added.functions.values() if is_counted(one)}
+    has_call = any(one.name in counted or _SESSION_FUNCTION.fullmatch(one.name) for one in list_calls(tokens))
+    operators = " ".join(list_operators(tokens)) if counted else ""
+    has_operator = any(name.rpartition(".")[2] in operators for name in added.operators.values())
+    if tokens[0].keyword not in QUERY_KEYWORDS or not (has_call or has_operator):
         return sql
     before, after = write_repetition("true")
     return before + sql[tokens[0].start : tokens[-1].end] + after + REPEAT_MARK

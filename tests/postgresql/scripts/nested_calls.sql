@@ -253,3 +253,11 @@ DO $$ DECLARE a int := 1; c refcursor; BEGIN
     FOR a IN INSERT INTO log (n) VALUES (30), (40) RETURNING n LOOP EXIT; END LOOP;
 END $$;
 SELECT array_agg((id, n) ORDER BY id) FROM log;
+TRUNCATE log;
+CREATE OPERATOR ### (RIGHTARG = int, FUNCTION = put);
+DO $$ DECLARE r record; BEGIN
+    FOR r IN SELECT ### 1 UNION ALL SELECT ### 2 LOOP EXIT; END LOOP;
+    FOR r IN EXECUTE 'SELECT 1 + ### g FROM generate_series(3, 4) g' LOOP EXIT; END LOOP;
+    FOR r IN EXECUTE 'SELECT pg_try_advisory_lock(g) FROM generate_series(1, 2) g' LOOP EXIT; END LOOP;
+END $$;
+SELECT array_agg(n ORDER BY id), pg_advisory_unlock(1), pg_advisory_unlock(2) FROM log;
