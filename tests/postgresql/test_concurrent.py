@@ -138,6 +138,21 @@ def test_only_postgresql_waits_for_an_update_of_the_other_columns_of_a_duplicate
     assert outcome.ours.status == status
 
 
+@pytest.mark.parametrize(("assignment", "verdict"), [("v = 2", Verdict.REPEATED_CHECK), ("p = 2", Verdict.SAME)])
+def test_only_postgresql_locks_the_parent_for_a_second_update(endpoint, reference, assignment, verdict):
+    script = parse_script(f"""
+        schema CREATE TABLE t (id int PRIMARY KEY, p int REFERENCES t, v int)
+        data INSERT INTO t VALUES (1, NULL, 0), (2, NULL, 0), (3, 1, 0)
+        A BEGIN
+        A SELECT id FROM t WHERE id < 3 FOR UPDATE
+        B BEGIN
+        B UPDATE t SET v = 1 WHERE id = 3
+        B UPDATE t SET {assignment} WHERE id = 3""")
+    with closing(Tester(endpoint, reference)) as tester:
+        outcome = tester.replay(script)
+    assert outcome.verdict == verdict, describe(script, outcome)
+
+
 @pytest.mark.parametrize(("end", "verdict"), [("COMMIT", Verdict.NOT_SERIALIZABLE), ("ROLLBACK", Verdict.SERIALIZABLE)])
 def test_the_search_for_a_serial_order_finds_write_skew(reference, end, verdict):
     script = parse_script(WRITE_SKEW.format(end=end))

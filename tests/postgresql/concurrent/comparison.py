@@ -14,7 +14,6 @@ from tests.postgresql.concurrent.known import (
     has_stronger_lock,
     ignores_wait_policy,
     may_skip_table_lock,
-    repeats_parent_check,
 )
 from tests.postgresql.concurrent.script import SESSIONS, Script, Step
 
@@ -28,6 +27,7 @@ class Verdict(enum.Enum):
     PART_ORDER = "same until an error or wait that depends on the order of the parts of WITH"
     EARLIER_END = "same until a rollback to a savepoint ends a wait that PostgreSQL continues"
     KNOWN_LOCK = "same until a wait for a lock that is documented to differ"
+    REPEATED_CHECK = "same as if PostgreSQL didn't check a key that a second update leaves unchanged"
     REUSED_KEY = "same until 40001 where PostgreSQL's snapshot has two rows with one primary key"
     SERIALIZABLE = "40001 on one side, and the committed results are serializable"
     NOT_COMPARABLE = "40001 on one side, and results that PostgreSQL doesn't serialize either"
@@ -79,12 +79,22 @@ def _has_other_row_order(own: Event, other: Event) -> bool:
     return own[:3] == other[:3] and calls != other_calls and sorted(calls) == sorted(other_calls)
 
 
+def _has_undefined_order(script: Script, ours: list[Event], at: int) -> bool:
+    """Return whether PostgreSQL promises no order for the rows whose triggers a step fires.
+
+    After a wait, the endpoint may write the rows that have changed last. Deferred triggers keep the writes' order.
+    """
+    step = script.steps[at]
+    is_deferred = step.sql.startswith(("COMMIT", "SET CONSTRAINTS"))
+    writes = [one for one in range(0 if is_deferred else at, at + 1) if script.steps[one].session == step.session]
+    return any(Event(one, WAITS) in ours or script.steps[one].has_parts for one in writes)
+
+
 def compare(script: Script, ours: list[Event], theirs: list[Event]) -> Outcome:
     for own, other in zip(ours, theirs, strict=False):
         if own.status == other.status == DEADLOCK:
             return Outcome(Verdict.DEADLOCK, own, other)
-        # After a wait, the endpoint may write the rows that have changed last. PostgreSQL promises no order.
-        if Event(own.at, WAITS) in ours and _has_other_row_order(own, other):
+        if _has_other_row_order(own, other) and _has_undefined_order(script, ours, own.at):
             continue
         if _normalize(script, own) != _normalize(script, other):
             return Outcome(_judge(script, own, other, ours, theirs), own, other)
@@ -112,13 +122,11 @@ def _judge(script: Script, own: Event, other: Event, ours: list[Event], theirs: 
         return Verdict.KNOWN_LOCK
     if checks_after_locks(script, own, other):
         return Verdict.KNOWN_LOCK
-    if other.status == WAITS and may_skip_table_lock(script, before, other.at):
+    if other.status in (WAITS, "55P03") and may_skip_table_lock(script, before, other.at):
         return Verdict.KNOWN_LOCK
     if other == Event(own.at, WAITS) and ignores_wait_policy(script, before, own):
         return Verdict.KNOWN_LOCK
     if other == Event(own.at, WAITS) and finds_duplicate_at_once(script, before, own, theirs):
-        return Verdict.KNOWN_LOCK
-    if other == Event(own.at, WAITS) and not own.error and repeats_parent_check(script, before, own.at):
         return Verdict.KNOWN_LOCK
     are_stopped = all(event.error or event.status == WAITS for event in (own, other))
     if are_stopped and own.at == other.at and script.steps[own.at].has_parts:

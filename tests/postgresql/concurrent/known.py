@@ -13,6 +13,14 @@ from tests.postgresql.concurrent.script import Script, list_objects
 _KEY = re.compile(r"CREATE TABLE (\w+) .* REFERENCES (\w+)")
 _DEFERRABLE_KEY = re.compile(r"CREATE TABLE (\w+) .* DEFERRABLE( INITIALLY DEFERRED)?")
 _REUSED_KEY = "two rows have one key"
+#: PostgreSQL checks a key again for a row that its transaction has written, even if the key stays. This turns that off.
+SKIP_UNCHANGED_KEYS = """
+    CREATE TABLE pattern (id int, p int);
+    CREATE TRIGGER pattern BEFORE UPDATE ON pattern FOR EACH ROW WHEN (OLD.p IS DISTINCT FROM NEW.p)
+        EXECUTE FUNCTION suppress_redundant_updates_trigger();
+    UPDATE pg_trigger SET tgqual = (SELECT tgqual FROM pg_trigger WHERE tgname = 'pattern')
+        WHERE tgfoid = '"RI_FKey_check_upd"'::regproc;
+    DROP TABLE pattern"""
 
 
 def watch_keys(script: Script) -> Script:
@@ -77,7 +85,8 @@ def may_skip_table_lock(script: Script, before: list[Event], at: int) -> bool:
         child, parent = match.groups()
         if f"LOCK TABLE {child} " in text and re.search("DELETE|SET id", text):
             return True
-        if f"LOCK TABLE {parent} IN EXCLUSIVE" in text and re.search(f"(INTO|UPDATE) {child} ", text):
+        is_locked = re.search(f"LOCK TABLE {parent} IN (ACCESS )?EXCLUSIVE", text)
+        if is_locked and re.search(f"(INTO|UPDATE) {child} |raise_{child}|DELETE|SET id", text):
             return True
     return False
 
@@ -93,20 +102,6 @@ def ignores_wait_policy(script: Script, before: list[Event], own: Event) -> bool
     if match is None or any("LOCK TABLE" in script.steps[event.at].sql for event in before):
         return False
     return own.status == "55P03" if match[2] == "NOWAIT" else not own.error
-
-
-def repeats_parent_check(script: Script, before: list[Event], at: int) -> bool:
-    """Return whether the step `at` locks a parent whose child another transaction has written twice.
-
-    PostgreSQL checks the key again for a row that its transaction has written, even if the key stays.
-    """
-    step = script.steps[at]
-    others = [script.steps[event.at].sql for event in before if script.steps[event.at].session != step.session]
-    for child, parent in (match.groups() for match in map(_KEY.match, script.schema) if match):
-        writes = sum(len(re.findall(rf"(INTO|UPDATE) {child} ", sql)) for sql in others)
-        if writes > 1 and re.fullmatch(rf"SELECT [^()]* FROM {parent} .* FOR UPDATE", step.sql):
-            return True
-    return False
 
 
 def finds_duplicate_at_once(script: Script, before: list[Event], own: Event, theirs: list[Event]) -> bool:

@@ -16,7 +16,7 @@ from tests.postgresql.concurrent.comparison import (
     list_serial_orders,
 )
 from tests.postgresql.concurrent.databases import WAITS, EndpointDatabase, Event, ReferenceDatabase
-from tests.postgresql.concurrent.known import has_reused_key, watch_keys
+from tests.postgresql.concurrent.known import SKIP_UNCHANGED_KEYS, has_reused_key, watch_keys
 from tests.postgresql.concurrent.schemas import LAST_ID, TABLES, Schema
 from tests.postgresql.concurrent.script import LEVELS, PROTOCOLS, SESSIONS, Script, Step
 from tests.postgresql.concurrent.statements import Generator
@@ -132,11 +132,18 @@ class Tester:
             others = (compare(script, ours, self._run_reference(script, plan)) for plan in _PLANS[1:])
             if any(other.verdict in (Verdict.SAME, Verdict.DEADLOCK) for other in others):
                 return outcome._replace(verdict=Verdict.OTHER_PLAN)
+            if self._repeats_check(script, ours):
+                return outcome._replace(verdict=Verdict.REPEATED_CHECK)
             if self._reuses_key(script, outcome.ours):
                 return outcome._replace(verdict=Verdict.REUSED_KEY)
         if outcome.verdict == Verdict.SERIALIZABLE:
             return outcome._replace(verdict=check_serial_orders(self._theirs, script, ours))
         return outcome
+
+    def _repeats_check(self, script: Script, ours: list[Event]) -> bool:
+        with closing(ReferenceDatabase(self._reference, (*script.schema, SKIP_UNCHANGED_KEYS))) as database:
+            database.choose_plans(_PLANS[0])
+            return compare(script, ours, database.run(script)).verdict not in FAILURES
 
     def _reuses_key(self, script: Script, own: Event) -> bool:
         if script.level == LEVELS[0] and not any("ISOLATION LEVEL" in step.sql for step in script.steps):
