@@ -14,6 +14,7 @@ from tests.postgresql.concurrent.known import (
     has_stronger_lock,
     ignores_wait_policy,
     may_skip_table_lock,
+    waits_for_duplicate,
 )
 from tests.postgresql.concurrent.script import SESSIONS, Script, Step
 
@@ -120,7 +121,7 @@ def _judge(script: Script, own: Event, other: Event, ours: list[Event], theirs: 
     is_blocked = own.status in (WAITS, "55P03") and own.status != other.status
     if (waits_longer or is_blocked) and has_stronger_lock(script, before, other.at):
         return Verdict.KNOWN_LOCK
-    if checks_after_locks(script, own, other):
+    if checks_after_locks(script, own, other, ours) or waits_for_duplicate(own, other):
         return Verdict.KNOWN_LOCK
     if other.status in (WAITS, "55P03") and may_skip_table_lock(script, before, other.at):
         return Verdict.KNOWN_LOCK

@@ -62,7 +62,8 @@ def has_stronger_lock(script: Script, before: list[Event], at: int) -> bool:
     if re.search(r"SET id = id WHERE|SET u = \d", text):
         return True
     # ON CONFLICT DO NOTHING also waits for a row that is only locked.
-    if re.search(r"CONFLICT( \(\w+\))? DO NOTHING", script.steps[at].sql) and re.search("FOR .*UPDATE|take_", text):
+    only_locks = re.search(r"FOR .*UPDATE|take_|DO UPDATE .* WHERE", text) or "skip_row" in str(script.schema)
+    if re.search(r"CONFLICT( \(\w+\))? DO NOTHING", script.steps[at].sql) and only_locks:
         return True
     # A rollback to a savepoint doesn't weaken a lock that the transaction had before.
     if re.search(r"(?s)(LOCK TABLE|FOR (KEY )?SHARE).*(SAVEPOINT|EXCEPTION)|(SAVEPOINT|EXCEPTION).*LOCK TABLE", text):
@@ -71,11 +72,22 @@ def has_stronger_lock(script: Script, before: list[Event], at: int) -> bool:
     return " IN SHARE " in text or _has_deferred_reference(script.schema, text)
 
 
-def checks_after_locks(script: Script, own: Event, other: Event) -> bool:
-    """Return whether PostgreSQL rejects an updated row, where the endpoint is still taking that statement's locks."""
-    is_locking = own.status in (WAITS, "40001")
-    is_rejected = other.status == "23514" or "caught 23514" in other.notices
-    return own.at == other.at and is_locking and is_rejected and "UPDATE" in script.steps[own.at].sql
+def checks_after_locks(script: Script, own: Event, other: Event, ours: list[Event]) -> bool:
+    """Return whether PostgreSQL rejects a row, where the endpoint is still taking that statement's locks.
+
+    The newest version of an updated row may meet a CHECK. After any other such error, the endpoint must not succeed.
+    """
+    if own.at != other.at or own.status not in (WAITS, "40001"):
+        return False
+    if other.status == "23514" or "caught 23514" in other.notices:
+        return "UPDATE" in script.steps[own.at].sql
+    *_, end = (event for event in ours if event.at == own.at)
+    return own.status == WAITS and other.status.startswith(("23", "40001")) and (end == own or bool(end.error))
+
+
+def waits_for_duplicate(own: Event, other: Event) -> bool:
+    """Return whether PostgreSQL reports a duplicate at once, which shows that its row is only locked."""
+    return own == Event(other.at, WAITS) and (other.status == "23505" or "caught 23505" in other.notices)
 
 
 def may_skip_table_lock(script: Script, before: list[Event], at: int) -> bool:
