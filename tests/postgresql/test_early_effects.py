@@ -147,3 +147,15 @@ def test_query_with_one_group_and_no_aggregate_has_no_effects(pg):
     ):
         assert pg.execute(sql).fetchall() == [(1,)]
     assert pg.execute("SELECT count(*) FROM log").fetchall() == [(5,)]
+
+
+def test_failed_block_closes_its_paused_queries(pg):
+    pg.execute(SCHEMA)
+    pg.execute("""DO $$ DECLARE r record; c refcursor; BEGIN
+        OPEN c FOR SELECT count_done() FROM pg_am;
+        BEGIN
+            CREATE VIEW methods AS SELECT amname::text FROM pg_am;
+            FOR r IN SELECT pg_sleep(0) FROM methods LOOP RAISE 'stop'; END LOOP;
+        EXCEPTION WHEN raise_exception THEN INSERT INTO done VALUES (1); END;
+        FETCH c INTO r; INSERT INTO log VALUES (FOUND::int); END $$""")
+    assert pg.execute("SELECT * FROM done, log").fetchall() == [(1, 1)]

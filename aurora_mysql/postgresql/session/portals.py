@@ -54,6 +54,8 @@ class Portal:
     later_error: PgError | None = None
     #: For a cursor of PL/pgSQL, the connection to the mirror that runs the code.
     owner: object = None
+    #: The session had added this many portals before.
+    number: int = 0
 
     @property
     def size_bytes(self) -> int:
@@ -113,6 +115,7 @@ class Portals:
 
     def __init__(self) -> None:
         self._by_name: dict[str, Portal] = {}
+        self.added_count = 0
 
     def get(self, name: str, kind: str = "portal") -> Portal:
         if name not in self._by_name:
@@ -133,7 +136,8 @@ class Portals:
             raise PgError("54000", f"a session may have {MAX_PORTALS} portals at most")
         else:
             _check_size(self._measure())
-        self._by_name[name] = portal
+        self._by_name[name], portal.number = portal, self.added_count
+        self.added_count += 1
 
     async def close(self, name: str) -> None:
         if (portal := self._by_name.pop(name, None)) is not None and portal.stream is not None:
@@ -148,6 +152,10 @@ class Portals:
         for name, portal in list(self._by_name.items()):
             if portal.owner is not None and owner in (None, portal.owner) and name not in kept:
                 await self.close(name)
+
+    async def close_code_cursors_since(self, added_count: int) -> None:
+        """Close the cursors of a block that has failed. Their locks would keep the mirror from undoing its DDL."""
+        await self.close_code_cursors(kept={name for name, one in self._by_name.items() if one.number < added_count})
 
     async def prepare_commit(self) -> None:
         """Close the portals that are not held, and read the rest of the others."""

@@ -383,9 +383,10 @@ class SessionTransaction:
         """Return the function that rolls back to this point, for a block of code that has a handler."""
         transaction = self._ctx.transaction or await self.enter_engine()
         position = transaction.statement_mark()
-        state = self._save_state()
+        state, portal_count = self._save_state(), self._portals.added_count
 
         async def undo() -> None:
+            await self._portals.close_code_cursors_since(portal_count)
             if self._ctx.transaction is not transaction:
                 raise _describe_lost_transaction()
             await transaction.go_back_to(position)
