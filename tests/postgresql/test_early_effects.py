@@ -159,3 +159,18 @@ def test_failed_block_closes_its_paused_queries(pg):
         EXCEPTION WHEN raise_exception THEN INSERT INTO done VALUES (1); END;
         FETCH c INTO r; INSERT INTO log VALUES (FOUND::int); END $$""")
     assert pg.execute("SELECT * FROM done, log").fetchall() == [(1, 1)]
+
+
+def test_write_of_a_cursor_keeps_the_meaning_that_it_had_at_open(pg):
+    pg.execute("CREATE SCHEMA other; CREATE TABLE t (at timestamptz); CREATE TABLE other.t (at timestamptz)")
+    block = """DO $$ DECLARE c refcursor; BEGIN
+        OPEN c FOR INSERT INTO t VALUES ('2020-01-01') RETURNING 1; {}; MOVE c; END $$""".format
+    for change in (
+        "SET LOCAL search_path = other",
+        "SET LOCAL timezone = 'Asia/Tokyo'",
+        "ALTER TABLE t RENAME TO old; CREATE TABLE t (at timestamptz)",
+    ):
+        assert run_statement(pg, block(change)) == "0A000", change
+    for change in ("SET LOCAL search_path = public, other", "CREATE TABLE unrelated (n int)"):
+        pg.execute(block(change))
+    assert pg.execute("SELECT count(*) FROM t").fetchall() == [(2,)]

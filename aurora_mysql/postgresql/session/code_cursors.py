@@ -9,12 +9,14 @@ import json
 import uuid
 from collections.abc import AsyncIterator, Sequence
 
+from aurora_mysql.catalog.model import Table
 from aurora_mysql.postgresql.code.requests import CURSOR_MARK, LOOP_ROWS, REPEAT_MARK, Options, write_request
 from aurora_mysql.postgresql.demand import Demand
 from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.lexer import quote_literal
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.rows.results import decode_texts, open_batches, read_all
+from aurora_mysql.postgresql.session.cache import CachedStatement
 from aurora_mysql.postgresql.session.portals import Portal
 from aurora_mysql.postgresql.session.state import CommandSession
 from aurora_mysql.postgresql.statement import Outcome, RowBatch, Statement, change_write_context
@@ -22,16 +24,25 @@ from aurora_mysql.postgresql.tree import walk
 
 
 async def run_at_first_fetch(
-    session: CommandSession, statement: Statement, params: Parameters
+    session: CommandSession, opened: CachedStatement, params: Parameters
 ) -> AsyncIterator[RowBatch]:
     """Yield the rows of a cursor's write. Like PostgreSQL, the first fetch runs all of it, in a new read view."""
-    entry = await session.analyser.revalidate(session.prepared.describe(statement))
+    entry = await session.analyser.revalidate(session.prepared.describe(opened.statement))
+    has_other_values = entry.settings_key != opened.settings_key and entry.statement.tree != opened.statement.tree
+    if has_other_values or _find_table_ids(entry) != _find_table_ids(opened):
+        feature = "changing the meaning of a cursor's write between OPEN and the first FETCH"
+        raise unsupported(feature, "Fetch a row before you change its tables or settings.")
     with change_write_context(session, view=None, demand=Demand()):
         outcome = await session.run_in_code(entry, params)
         rows = await read_all(session, outcome)
     async with open_batches(Outcome(outcome.tag, rows)) as batches:
         async for batch in batches:
             yield batch
+
+
+def _find_table_ids(entry: CachedStatement) -> set[int]:
+    sources = (entry.statement.schema.relations[oid].source for oid in entry.table_oids)
+    return {source.id for source in sources if isinstance(source, Table)}
 
 
 async def open_cursor(

@@ -237,7 +237,7 @@ async def _run_statement(
         options = options._replace(max_rows=2) if is_checked else options
         demand = Demand(statement.sql, options.max_rows, is_stepwise=options.use in ("loop", "cursor"))
         if options.use == "cursor" and not entry.only_reads and statement.fields is not None:
-            outcome, demand.is_deferred = Outcome("SELECT", run_at_first_fetch(session, statement, params)), True
+            outcome, demand.is_deferred = Outcome("SELECT", run_at_first_fetch(session, entry, params)), True
         else:
             with change_write_context(session, demand=demand):
                 outcome = await session.run_in_code(entry, params)
