@@ -129,6 +129,8 @@ def test_code_pauses_a_limited_number_of_queries(pg):
         c := NULL; OPEN c FOR SELECT pg_sleep(0) FROM pg_am; {} END LOOP; END $$""".format
     assert run_statement(pg, block(MAX_PAUSED_QUERIES, "")) == "54000"
     pg.execute(block(MAX_PAUSED_QUERIES, "CLOSE c;"))
+    pg.execute("CREATE FUNCTION twice(int) RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN 2 * $1; END'")
+    pg.execute(block(MAX_PAUSED_QUERIES, "").replace("pg_sleep", "twice"))
 
 
 def test_query_with_one_group_and_no_aggregate_has_no_effects(pg):

@@ -10,18 +10,24 @@ from aurora_mysql.postgresql.code.clock_keywords import pin_clock
 from aurora_mysql.postgresql.mirror.builtins import load_builtins
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection, Parameters, Response, encode_portal
 from aurora_mysql.postgresql.statement import Outcome, RowBatch, Session, Statement, get_demand
-from aurora_mysql.postgresql.translate.call_counts import has_counted_calls
+from aurora_mysql.postgresql.translate.call_counts import is_counted, list_functions
+from aurora_mysql.postgresql.write.self_contained import is_self_contained
 from aurora_mysql.util.closing_stream import ClosingStream
 
 _FIRST_BATCH_ROWS, _MAX_BATCH_ROWS, _BATCH_BYTES = 200, 10_000, 1 << 20
 _portal_numbers = itertools.count()
 
 
-async def must_defer(session: Session, statement: Statement) -> bool:
+async def must_defer(session: Session, statement: Statement, *, is_in_code: bool) -> bool:
     """Return True if a cursor reads the statement, and could tell when the mirror computes each row."""
     if not get_demand(session, statement).is_stepwise:
         return False
-    return has_counted_calls(statement.tree, await load_builtins(session.mirror, statement.schema.added))
+    builtins = await load_builtins(session.mirror, statement.schema.added)
+    names = {one.name for one in list_functions(statement.tree, builtins) if is_counted(one)}
+    if not is_in_code:
+        return bool(names)
+    # Each row of a paused query costs the code a request, and most functions are volatile only by default.
+    return not all(is_self_contained(statement.schema, builtins, name.partition(".")[2]) for name in names)
 
 
 async def relay(

@@ -350,7 +350,7 @@ class ClientSession:
             return Outcome("SELECT", rows)
         changes_own = entry.changes_settings and not self.mirrors.is_in_code
         mirror = self.mirrors.own if changes_own else self.mirror
-        if not changes_own and await must_defer(self, entry.statement):
+        if not changes_own and await must_defer(self, entry.statement, is_in_code=self.mirrors.is_in_code):
             start = partial(relay, self, statement=entry.statement, params=params, formats=formats, defers=True)
             return await (self.mirrors.open_paused(start) if self.mirrors.is_in_code else start(mirror))
         outcome = await relay(self, mirror, entry.statement, params, formats)
