@@ -122,6 +122,9 @@ def test_loop_over_catalogs_has_no_effects_ahead_of_a_schema_change(pg):
     pg.execute(block("count_done()", change))
     assert pg.execute("TABLE log").fetchall() == [(2,)]
     assert pg.execute("SELECT t FROM seen ORDER BY t").fetchall() == [("i1",), ("i1",), ("i2",)]
+    pg.execute("""DO $$ DECLARE r record; BEGIN CREATE VIEW jobs AS TABLE job;
+        FOR r IN SELECT definition, pg_sleep(0) FROM pg_views WHERE viewname = 'jobs'
+        LOOP COMMENT ON VIEW jobs IS 'all'; END LOOP; END $$""")
 
 
 def test_code_pauses_a_limited_number_of_queries(pg):

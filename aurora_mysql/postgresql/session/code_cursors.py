@@ -65,7 +65,8 @@ async def open_cursor(
 async def finish_catalog_queries(session: CommandSession, change: Statement) -> None:
     """Prepare for a schema change. The mirror would wait for the locks of paused queries, and replace their objects."""
     words = [token.keyword for token in change.tokens[:4]]
-    if session.database.is_private and not (words[0] == "COMMENT" or (words[0] == "CREATE" and "TABLE" in words)):
+    replaces_nothing = words[:3] == ["COMMENT", "ON", "TABLE"] or (words[0] == "CREATE" and "TABLE" in words)
+    if session.database.is_private and not replaces_nothing:
         with session.code_views.protect(), change_write_context(session, is_ahead=True):
             await session.portals.buffer_catalog_queries(session.database)
 
