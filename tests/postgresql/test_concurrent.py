@@ -153,6 +153,21 @@ def test_only_postgresql_locks_the_parent_for_a_second_update(endpoint, referenc
     assert outcome.verdict == verdict, describe(script, outcome)
 
 
+def test_an_upsert_inserts_if_its_locked_duplicate_is_deleted(endpoint, reference):
+    script = parse_script("""
+        schema CREATE TABLE t (id int PRIMARY KEY, v int)
+        data INSERT INTO t VALUES (1, 1)
+        level REPEATABLE READ
+        A BEGIN
+        A SELECT id FROM t FOR UPDATE
+        B INSERT INTO t VALUES (1, 2) ON CONFLICT (id) DO UPDATE SET v = 3
+        A DELETE FROM t
+        A COMMIT""")
+    with closing(Tester(endpoint, reference)) as tester:
+        outcome = tester.replay(script)
+    assert outcome.verdict == Verdict.LATER_START, describe(script, outcome)
+
+
 @pytest.mark.parametrize(("end", "verdict"), [("COMMIT", Verdict.NOT_SERIALIZABLE), ("ROLLBACK", Verdict.SERIALIZABLE)])
 def test_the_search_for_a_serial_order_finds_write_skew(reference, end, verdict):
     script = parse_script(WRITE_SKEW.format(end=end))

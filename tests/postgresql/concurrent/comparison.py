@@ -29,6 +29,7 @@ class Verdict(enum.Enum):
     EARLIER_END = "same until a rollback to a savepoint ends a wait that PostgreSQL continues"
     KNOWN_LOCK = "same until a wait for a lock that is documented to differ"
     REPEATED_CHECK = "same as if PostgreSQL didn't check a key that a second update leaves unchanged"
+    LATER_START = "same as if a statement that waits had started later in PostgreSQL"
     REUSED_KEY = "same until 40001 where PostgreSQL's snapshot has two rows with one primary key"
     SERIALIZABLE = "40001 on one side, and the committed results are serializable"
     NOT_COMPARABLE = "40001 on one side, and results that PostgreSQL doesn't serialize either"
@@ -139,6 +140,18 @@ def _undoes_savepoint(script: Script, event: Event) -> bool:
     step = script.steps[event.at]
     has_savepoint = Step(step.session, "SAVEPOINT s") in script.steps[: event.at]
     return has_savepoint and (bool(event.error) or step.sql.startswith("ROLLBACK TO"))
+
+
+def delay_wait(script: Script, ours: list[Event], own: Event) -> list[int] | None:
+    """Return an order of the steps in which the statement of `own` starts just before the step that ended its wait.
+
+    Its snapshot still lacks what that step commits, so only the locks that it meets differ.
+    """
+    if own.status == WAITS or Event(own.at, WAITS) not in ours:
+        return None
+    end, session = ours[ours.index(own) - 1].at, script.steps[own.at].session
+    delayed = [at for at in range(own.at, end) if script.steps[at].session == session]
+    return [*(at for at in range(end) if at not in delayed), *delayed, *range(end, len(script.steps))]
 
 
 def list_committed(script: Script, events: list[Event]) -> list[list[list[Event]]]:

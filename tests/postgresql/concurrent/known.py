@@ -65,6 +65,12 @@ def has_stronger_lock(script: Script, before: list[Event], at: int) -> bool:
     only_locks = re.search(r"FOR .*UPDATE|take_|DO UPDATE .* WHERE", text) or "skip_row" in str(script.schema)
     if re.search(r"CONFLICT( \(\w+\))? DO NOTHING", script.steps[at].sql) and only_locks:
         return True
+    # It also turns its transaction's KEY SHARE lock, which a foreign key may have taken, into SHARE.
+    if re.search(r"(?s)(KEY SHARE|\(id, p|SET p).*CONFLICT( \(\w+\))? DO NOTHING.*\n", text):
+        return True
+    # A new primary key for a child locks its parent.
+    if any(f"UPDATE {match[1]} SET id = id +" in text for match in map(_KEY.match, script.schema) if match):
+        return True
     # A rollback to a savepoint doesn't weaken a lock that the transaction had before.
     if re.search(r"(?s)(LOCK TABLE|FOR (KEY )?SHARE).*(SAVEPOINT|EXCEPTION)|(SAVEPOINT|EXCEPTION).*LOCK TABLE", text):
         return True

@@ -13,6 +13,7 @@ from tests.postgresql.concurrent.comparison import (
     Verdict,
     can_serialize,
     compare,
+    delay_wait,
     list_serial_orders,
 )
 from tests.postgresql.concurrent.databases import WAITS, EndpointDatabase, Event, ReferenceDatabase
@@ -132,6 +133,8 @@ class Tester:
             others = (compare(script, ours, self._run_reference(script, plan)) for plan in _PLANS[1:])
             if any(other.verdict in (Verdict.SAME, Verdict.DEADLOCK) for other in others):
                 return outcome._replace(verdict=Verdict.OTHER_PLAN)
+            if self._matches_later_start(script, ours, outcome.ours):
+                return outcome._replace(verdict=Verdict.LATER_START)
             if self._repeats_check(script, ours):
                 return outcome._replace(verdict=Verdict.REPEATED_CHECK)
             if self._reuses_key(script, outcome.ours):
@@ -139,6 +142,14 @@ class Tester:
         if outcome.verdict == Verdict.SERIALIZABLE:
             return outcome._replace(verdict=check_serial_orders(self._theirs, script, ours))
         return outcome
+
+    def _matches_later_start(self, script: Script, ours: list[Event], own: Event) -> bool:
+        if (order := delay_wait(script, ours, own)) is None:
+            return False
+        delayed = self._run_reference(script._replace(steps=tuple(script.steps[at] for at in order)))
+        theirs = [event._replace(at=[*order, len(order)][event.at]) for event in delayed]
+        ends = ([event for event in events if event.status != WAITS] for events in (ours, theirs))
+        return compare(script, *ends).verdict == Verdict.SAME
 
     def _repeats_check(self, script: Script, ours: list[Event]) -> bool:
         with closing(ReferenceDatabase(self._reference, (*script.schema, SKIP_UNCHANGED_KEYS))) as database:
