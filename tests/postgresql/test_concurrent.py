@@ -60,6 +60,27 @@ def test_a_warm_insert_keeps_what_it_has_read_before_a_wait(endpoint, reference,
     assert tester.counts["waits"]
 
 
+@pytest.mark.parametrize("write", ["DELETE FROM t", "UPDATE t SET u = u + 10", "UPDATE t SET p = 1"])
+def test_a_warm_write_keeps_its_matches_while_it_waits_for_another_table(endpoint, reference, write):
+    script = parse_script(f"""
+        schema CREATE TABLE parent (id int PRIMARY KEY)
+        schema CREATE TABLE t (id int PRIMARY KEY, p int REFERENCES parent, u int UNIQUE, v int)
+        schema CREATE TABLE child (id int PRIMARY KEY, u int REFERENCES t (u) ON DELETE CASCADE ON UPDATE CASCADE)
+        data INSERT INTO parent VALUES (1)
+        data INSERT INTO t VALUES (1, NULL, 1, 0), (2, NULL, 2, 1)
+        data INSERT INTO child VALUES (1, 2)
+        A BEGIN
+        A SELECT id FROM parent FOR UPDATE
+        A SELECT id FROM child FOR UPDATE
+        B {write} WHERE id > 0 AND v = 1
+        A UPDATE t SET v = 1 WHERE id = 1
+        A COMMIT""")
+    with closing(Tester(endpoint, reference)) as tester:
+        outcome = tester.replay(script)
+    assert outcome.verdict == Verdict.SAME, describe(script, outcome)
+    assert tester.counts["waits"]
+
+
 @pytest.mark.parametrize(
     "statement",
     [

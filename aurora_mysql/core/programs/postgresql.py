@@ -31,7 +31,6 @@ class InsertedRows(TypedDict):
     id: int | None
     arbiters: list[int]
     conflict_mode: LockMode
-    reads_tables: bool
 
 
 class _InsertAction(TypedDict):
@@ -47,3 +46,4 @@ class Description(TypedDict):
     knows_zone: bool
     action: Action
     depends_on_key_order: bool
+    may_wait: bool

@@ -44,6 +44,7 @@ def describe_command(
     action: native.Action,
     *,
     depends_on_key_order: bool = False,
+    may_wait: bool = True,
 ) -> str:
     """Return the description of a command of the core. Raises NeedsDuckDB if its programs need the mirror."""
     if UNREAD in binding.parameters or any(program.needs_python for program in programs):
@@ -54,6 +55,7 @@ def describe_command(
         "knows_zone": binding.zone is not None,
         "action": action,
         "depends_on_key_order": depends_on_key_order,
+        "may_wait": may_wait,
     }
     return json.dumps(description)
 

@@ -54,7 +54,7 @@ def build_locking_query(scope: Scope, mode: LockMode, *, skips: bool, waits: boo
     order = (*select.order, *select.input_order)
     if level.binding.planner.plan(select).count_sorted(order) < len(order):
         raise NeedsDuckDB
-    program = _compile_locking(level, select, scope.index, mode, skips=skips, waits=waits)
+    program, _ = _compile_locking(level, select, scope.index, mode, skips=skips, waits=waits)
     columns = [item.type.describe_result() for item in items]
     return _native.PostgresqlCommand(describe_command(level.binding, [program], columns, "Select"), program.native)
 
@@ -67,8 +67,8 @@ def build_change(
     level, select = enter_query(builder.root, scope.tree)
     values, plan = builder.bind_assignments(level, assignments)
     select = replace(select, items=(*list_stored(level.tables[scope.index]), *values))
-    program = _compile_locking(level, select, scope.index, mode, skips=False, waits=True)
-    return builder.finish("Delete" if assignments is None else "Update", program, plan)
+    program, may_wait = _compile_locking(level, select, scope.index, mode, skips=False, waits=True)
+    return builder.finish("Delete" if assignments is None else "Update", program, plan, may_wait=may_wait)
 
 
 def build_insert(
@@ -107,11 +107,10 @@ def build_insert(
         "id": next((at for at, codec in enumerate(columns) if codec.column.auto_increment), None),
         "arbiters": list(map(target.claimed.index, arbiters)),
         "conflict_mode": "S" if clause is None else clause.mode,
-        "reads_tables": bool(program.tables),
     }
     on_conflict = builder.bind_conflict(clause) if clause is not None and clause.updates else None
     plan = replace(target.get_plan(columns), has_documents=True)
-    return builder.finish({"Insert": action}, program, plan, on_conflict)
+    return builder.finish({"Insert": action}, program, plan, on_conflict, may_wait=not program.tables)
 
 
 def _start(scope: Scope) -> RowScope:
@@ -122,11 +121,11 @@ def _start(scope: Scope) -> RowScope:
 
 def _compile_locking(
     level: RowScope, select: Select, index: int, mode: LockMode, *, skips: bool, waits: bool
-) -> RowProgram:
-    """Compile a query that locks the matching rows of its only table.
+) -> tuple[RowProgram, bool]:
+    """Compile a query that locks the matching rows of its only table, and return whether its statement may wait.
 
     After a wait, the core runs the whole program again. That gives PostgreSQL's result only for a lookup of one primary
-    key, so the other statements decline instead of waiting.
+    key, so the other statements decline instead of waiting, also for the lock of a parent, a child or a unique key.
     """
     binding, source = level.binding, level.tables.get(index)
     if not isinstance(source, TableSource) or select.sources is not source:
@@ -136,7 +135,7 @@ def _compile_locking(
         waits and len(binding.tables) == 1 and search is not None and search.is_one_row and search.index.is_primary
     )
     lock = Lock(mode, "Skip" if skips else "Wait" if may_wait else "Fail", at_read_committed=True, only_matches=True)
-    return binding.compile(select, locks={**dict.fromkeys(binding.tables, Lock()), source: lock})
+    return binding.compile(select, locks={**dict.fromkeys(binding.tables, Lock()), source: lock}), may_wait
 
 
 class _Builder:
@@ -198,6 +197,8 @@ class _Builder:
         program: RowProgram,
         plan: WritePlan,
         on_conflict: tuple[RowProgram, WritePlan] | None = None,
+        *,
+        may_wait: bool,
     ) -> _native.PostgresqlCommand:
         scope, table = self._target.scope, describe_table(self._target, self._ctx)
         level, inputs = self._enter_rows(scope.index)
@@ -206,7 +207,9 @@ class _Builder:
         columns = [item.type.describe_result() for item in items]
         programs, has_order = [program, returning, *(on_conflict or ())[:1]], self._target.keys.timing.has_order
         return _native.PostgresqlCommand(
-            describe_command(level.binding, programs, columns, action, depends_on_key_order=has_order),
+            describe_command(
+                level.binding, programs, columns, action, depends_on_key_order=has_order, may_wait=may_wait
+            ),
             program.native,
             plan.get_native(table, self._ctx),
             returning.native if items else None,

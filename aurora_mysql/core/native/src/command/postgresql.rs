@@ -34,6 +34,7 @@ pub struct Description {
     action: Action,
     /// The order in which foreign keys act on children could change the result.
     depends_on_key_order: bool,
+    may_wait: bool,
 }
 
 #[derive(Deserialize)]
@@ -56,8 +57,6 @@ struct Insert {
     arbiters: Vec<usize>,
     /// The lock on a row that is in the way.
     conflict_mode: Mode,
-    /// The new rows depend on stored rows.
-    reads_tables: bool,
 }
 
 pub struct Command {
@@ -78,9 +77,9 @@ pub struct Counts {
 }
 
 impl Command {
-    /// Returns false if Python must do the waiting, because another attempt would insert the values of a later commit.
+    /// Returns false if Python must do the waiting, because another attempt would read the rows of a later commit.
     pub fn may_wait(&self) -> bool {
-        !matches!(self.description.action, Action::Insert(Insert { reads_tables: true, .. }))
+        self.description.may_wait
     }
 
     /// Runs the statement, and appends its rows to `out`.
