@@ -83,10 +83,11 @@ def checks_after_locks(script: Script, own: Event, other: Event, ours: list[Even
 
     The newest version of an updated row may meet a CHECK. After any other such error, the endpoint must not succeed.
     """
-    if own.at != other.at or own.status not in (WAITS, "40001"):
+    if own.at != other.at or not (own.status == "40001" or Event(own.at, WAITS) in ours):
         return False
     if other.status == "23514" or "caught 23514" in other.notices:
-        return "UPDATE" in script.steps[own.at].sql
+        # Every CHECK of the schemas forbids a negative number.
+        return "UPDATE" in script.steps[own.at].sql and not any(" -" in row for event in ours for row in event.rows)
     *_, end = (event for event in ours if event.at == own.at)
     return own.status == WAITS and other.status.startswith(("23", "40001")) and (end == own or bool(end.error))
 
