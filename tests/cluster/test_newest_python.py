@@ -69,6 +69,7 @@ def test_the_quick_start_works_with_the_locked_dependencies(tmp_path: Path, inst
 
 
 @needs_mysqlclient
+@pytest.mark.exhaustive  # tests/clients runs the application by default, with the Django of the checkout's Python
 def test_the_django_application_works_with_the_newest_django(tmp_path: Path) -> None:
     tests = ("tests/clients/test_django_application.py", "--fail-on-skip", f"--basetemp={tmp_path}")
     assert f"Python {VERSION}." in run("scripts/environment", VERSION, "locked", "python", "-m", "pytest", *tests)

@@ -11,6 +11,7 @@ from tests.postgresql.concurrent.databases import DEADLOCK, TABLES, WAITS, Event
 from tests.postgresql.concurrent.known import (
     checks_after_locks,
     finds_duplicate_at_once,
+    fires_triggers_first,
     has_stronger_lock,
     ignores_wait_policy,
     may_skip_table_lock,
@@ -26,6 +27,7 @@ class Verdict(enum.Enum):
     DEADLOCK = "same until a deadlock, whose victim is not defined"
     ONE_DEADLOCK = "same until a deadlock on one side, which depends on the order of a statement's locks"
     PART_ORDER = "same until an error or wait that depends on the order of the parts of WITH"
+    CHECK_ORDER = "same until a deferred trigger fails before a deferred key does"
     EARLIER_END = "same until a rollback to a savepoint ends a wait that PostgreSQL continues"
     KNOWN_LOCK = "same until a wait for a lock that is documented to differ"
     REPEATED_CHECK = "same as if PostgreSQL didn't check a key that a second update leaves unchanged"
@@ -130,6 +132,8 @@ def _judge(script: Script, own: Event, other: Event, ours: list[Event], theirs: 
         return Verdict.KNOWN_LOCK
     if other == Event(own.at, WAITS) and finds_duplicate_at_once(script, before, own, theirs):
         return Verdict.KNOWN_LOCK
+    if fires_triggers_first(script, own, other):
+        return Verdict.CHECK_ORDER
     are_stopped = all(event.error or event.status == WAITS for event in (own, other))
     if are_stopped and own.at == other.at and script.steps[own.at].has_parts:
         return Verdict.PART_ORDER

@@ -97,6 +97,12 @@ def waits_for_duplicate(own: Event, other: Event) -> bool:
     return own == Event(other.at, WAITS) and (other.status == "23505" or "caught 23505" in other.notices)
 
 
+def fires_triggers_first(script: Script, own: Event, other: Event) -> bool:
+    """Return whether both fail, the endpoint in a deferred trigger and PostgreSQL in a deferred key's earlier check."""
+    has_guard = any(re.match(r"CREATE CONSTRAINT TRIGGER .* guard_", sql) for sql in script.schema)
+    return has_guard and (own[:2], other.status) == ((other.at, "P0001"), "23503")
+
+
 def may_skip_table_lock(script: Script, before: list[Event], at: int) -> bool:
     """Return whether a foreign key may search a locked table, which takes no lock unless it finds a row."""
     text = "\n".join(script.steps[number].sql for number in (*(event.at for event in before), at))
