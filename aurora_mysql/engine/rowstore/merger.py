@@ -32,9 +32,9 @@ async def merge_regularly(file: StoreFile, workers: Workers, saver: Saver) -> No
         return has_merged
 
     async def free_saved_pages() -> None:
-        if (store := file.store) is not None and saver.can_save:
+        if (store := file.store) is not None:
             size_bytes = max(store.used_bytes, min(_MIN_STORE_BYTES, file.limit_bytes))
-            if _SAVE_DIVISOR * store.unfreed_bytes > size_bytes:
+            if _SAVE_DIVISOR * store.unfreed_bytes > size_bytes and saver.can_save:
                 await saver.save(timeout_s=0)
 
     while True:
