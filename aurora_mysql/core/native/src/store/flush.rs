@@ -76,7 +76,12 @@ impl Store {
         if !table.data.trees.get().0.keys().all(is_used) {
             table.data.trees.change(|trees| trees.0.retain(|id, _| is_used(id)));
         }
-        if table.data.memtable.write().unwrap().release_old_versions(horizon_lsn) {
+        let has_old_versions = {
+            let memtable = &mut *table.data.memtable.write().unwrap();
+            memtable.horizon_lsn = memtable.horizon_lsn.max(horizon_lsn);
+            memtable.release_old_versions(horizon_lsn)
+        };
+        if has_old_versions {
             self.request_merge(&table);
         }
         if versions.is_empty() {
@@ -169,7 +174,7 @@ fn prepare_snapshots(table: &Table, changes: &[Change], horizon_lsn: Lsn, max_ol
     let (seen_lsn, newest_lsn) = (find_newest(horizon_lsn), find_newest(NEWEST));
     let memtable = &mut *table.data.memtable.write().unwrap();
     let OldVersions { lsn, size_bytes } = &mut memtable.old_versions;
-    let is_served = memtable.min_lsn <= horizon_lsn && !table.data.is_loading.load(SeqCst);
+    let is_served = memtable.min_lsn <= memtable.horizon_lsn && !table.data.is_loading.load(SeqCst);
     let keeps_old = newest_lsn > horizon_lsn && is_served && *size_bytes < max_old_bytes;
     if keeps_old {
         *lsn = newest_lsn.max(*lsn);

@@ -45,6 +45,8 @@ pub struct Memtable {
     pub size_bytes: usize,
     /// An older snapshot can't be served, because a version that it needs may be gone.
     pub min_lsn: Lsn,
+    /// The newest horizon that has raised `min_lsn`. A flush that has waited for its turn may bring an older one.
+    pub horizon_lsn: Lsn,
     pub old_versions: OldVersions,
     /// Set once a search has needed the number of rows.
     pub count: Option<RowCount>,
@@ -93,6 +95,7 @@ impl Memtable {
         let obsolete = versions.partition_point(|version| version.lsn <= horizon_lsn).saturating_sub(1);
         if obsolete > 0 {
             self.min_lsn = self.min_lsn.max(versions[obsolete].lsn);
+            self.horizon_lsn = self.horizon_lsn.max(horizon_lsn);
             self.size_bytes -= release(&mut self.indexes, &self.shapes, key, versions.drain(..obsolete));
         }
     }

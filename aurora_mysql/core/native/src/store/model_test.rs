@@ -230,7 +230,8 @@ impl Process {
                     found.reverse();
                 }
                 let expected = rows.iter().filter(|row| (low..=high).contains(&pick(row)));
-                assert!(cost.is_some() && found.iter().eq(expected), "index {index} from {low} to {high}");
+                assert!(cost.is_some(), "the read of index {index} at LSN {} was declined", model.lsn);
+                assert!(found.iter().eq(expected), "index {index} from {low} to {high}");
             }
         }
         assert_eq!(self.store.count_rows(&self.table)?, self.model.rows.len() as u64);
@@ -296,6 +297,18 @@ fn every_snapshot_sees_its_rows_and_merges_free_the_rest() {
         assert!(process.table.data.trees.get().get(0).runs.is_empty() && process.store.count_unmerged() == 0);
         assert!(process.store.file.measure_used_bytes() < 16 << 10);
     }
+}
+
+#[test]
+fn a_flush_with_an_outdated_horizon_keeps_the_versions_of_open_snapshots() {
+    let mut process = Process::open(&Simulated::new(Vec::new(), usize::MAX), &[]).unwrap();
+    for lsn in 1..=4 {
+        let write = process.encode(0, &[lsn.into()]).unwrap();
+        process.store.apply(&process.table, vec![write], Lsn(lsn), Lsn(lsn.min(3) - 1));
+    }
+    process.store.flush(Lsn(0), true).unwrap();
+    process.model = Model { lsn: 2, numbers: 1, rows: [(0, vec![2])].into() };
+    process.check(&process.model, &mut Random(0)).unwrap();
 }
 
 #[test]
