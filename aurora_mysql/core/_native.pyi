@@ -892,6 +892,13 @@ class Session:
         """Return the session's state. A waiting command is undone, and returned as unread unless it has failed."""
 
 @final
+class PageCache:
+    """Stands in for the kernel's cache of a store's file, so that a test decides which reads wait."""
+
+    def __init__(self) -> None: ...
+    def clear(self) -> None: ...
+
+@final
 class Store:
     """Keeps tables in `file`, which is empty or has a saved state. Any thread may call the methods of these classes.
 
@@ -912,7 +919,9 @@ class Store:
     #: The store has given up its saved state for lack of space, and has not been saved since.
     is_erased: bool
 
-    def __init__(self, file: IO[bytes], secret: bytes, cache_bytes: int, limit_bytes: int) -> None: ...
+    def __init__(
+        self, file: IO[bytes], secret: bytes, cache_bytes: int, limit_bytes: int, page_cache: PageCache | None = None
+    ) -> None: ...
     def read_saved(self) -> tuple[str, list[SavedTable]]:
         """Return the volume and the tables of the last save."""
     def open_table(self, saved: SavedTable, schema: _Schema) -> Table: ...

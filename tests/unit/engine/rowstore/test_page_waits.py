@@ -2,7 +2,6 @@
 
 import asyncio
 import hashlib
-import os
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -11,7 +10,7 @@ from unittest.mock import AsyncMock, Mock
 import pymysql
 import pytest
 
-from aurora_mysql.core._native import MissedPages, Store, call_without_waiting
+from aurora_mysql.core._native import MissedPages, PageCache, Store, call_without_waiting
 from aurora_mysql.engine.rowstore import read_ahead, row_store, store_file
 from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.sql.lower.rows import attempt
@@ -33,16 +32,11 @@ READS = [
 
 @pytest.fixture(scope="module")
 def cold(tmp_path_factory):
-    """Yield a server whose store has no cache, and the function that empties the kernel's."""
-    descriptors = []
+    """Yield a server whose store has no cache, and the function that empties the stand-in for the kernel's."""
+    cache = PageCache()
 
     def open_store(file, secret, _cache_bytes, limit_bytes):
-        descriptors.append(os.dup(file.fileno()))
-        return Store(file, secret, 0, limit_bytes)
-
-    def evict():
-        os.fsync(descriptors[0])
-        os.posix_fadvise(descriptors[0], 0, 0, os.POSIX_FADV_DONTNEED)
+        return Store(file, secret, 0, limit_bytes, cache)
 
     with pytest.MonkeyPatch.context() as patch, ExitStack() as stack:
         patch.setattr(row_store, "read_ahead_regularly", lambda *_: asyncio.Event().wait())
@@ -59,11 +53,9 @@ def cold(tmp_path_factory):
         stored = server.call(lambda: engine.row_store.table(engine.catalog.tables["d", "t"].id))
         assert asyncio.run_coroutine_threadsafe(engine.row_store.require(stored), server.loop).result(30)
         engine.row_store.file.flush(engine.row_store.file.store, NEWEST)
-        evict()
-        if not isinstance(call_without_waiting(lambda: stored.scan(0, [((), ())], NEWEST, 9999)), MissedPages):
-            pytest.skip("the temporary directory's file system keeps all pages in memory, or can't say which it has")
-        yield server, evict
-    os.close(descriptors[0])
+        cache.clear()
+        assert isinstance(call_without_waiting(lambda: stored.scan(0, [((), ())], NEWEST, 9999)), MissedPages)
+        yield server, cache.clear
 
 
 @pytest.mark.parametrize("locking", ["", " FOR UPDATE"])

@@ -105,7 +105,7 @@ mod _native {
         session_state::SessionState,
         session_values::SessionValues,
         statement::{PreparedText, Statement, StatementCache},
-        store::{Filler, Records, SavedTable, Store, Table},
+        store::{Filler, PageCache, Records, SavedTable, Store, Table},
         stream::{LagMeter, LagSummary, RedoReceiver, RedoSender},
         text_rows::TextRows,
         tls::{DetachedSocket, MachineTls, TlsConfig, TlsError, TlsSession},

@@ -20,6 +20,8 @@ use crate::base::error::{Error, Result};
 use crate::base::ids::Lsn;
 use crate::inverted::Splitter;
 use crate::runs::cipher::Secret;
+use crate::runs::cold_disk::{CachedPages, ColdDisk};
+use crate::runs::disk::Disk;
 use crate::runs::page_waits::fetch_by_repeating;
 use crate::store::definition::Origin;
 use crate::store::entry_buffer::EntryBuffer;
@@ -97,13 +99,40 @@ impl SavedTable {
 }
 
 #[pyclass(frozen)]
+pub struct PageCache(CachedPages);
+
+#[pymethods]
+impl PageCache {
+    #[new]
+    fn new() -> Self {
+        Self(CachedPages::default())
+    }
+
+    fn clear(&self) {
+        self.0.lock().unwrap().clear();
+    }
+}
+
+#[pyclass(frozen)]
 pub struct Store(Arc<store::Store>);
 
 #[pymethods]
 impl Store {
     #[new]
-    fn new(py: Python, file: &Bound<PyAny>, secret: Vec<u8>, cache_bytes: usize, limit_bytes: u64) -> PyResult<Self> {
-        let disk = Box::new(File::from(duplicate_descriptor(file)?));
+    #[pyo3(signature = (file, secret, cache_bytes, limit_bytes, page_cache=None))]
+    fn new(
+        py: Python,
+        file: &Bound<PyAny>,
+        secret: Vec<u8>,
+        cache_bytes: usize,
+        limit_bytes: u64,
+        page_cache: Option<&PageCache>,
+    ) -> PyResult<Self> {
+        let file = File::from(duplicate_descriptor(file)?);
+        let disk: Box<dyn Disk> = match page_cache {
+            Some(cache) => Box::new(ColdDisk(file, cache.0.clone())),
+            None => Box::new(file),
+        };
         let store = py.detach(|| store::Store::open(disk, Secret(secret), cache_bytes, limit_bytes))?;
         store.discard_on_panic();
         Ok(Self(Arc::new(store)))

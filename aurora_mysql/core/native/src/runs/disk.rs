@@ -108,3 +108,23 @@ impl Disk for File {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The device may answer at once, so any of these reads may also succeed.
+    #[test]
+    fn a_read_that_must_not_wait_gives_all_its_bytes_or_none() {
+        let (file, content) = (tempfile::tempfile().unwrap(), Vec::from_iter((0..1 << 18).map(|at| (at % 251) as u8)));
+        file.write(0, &content).and_then(|()| file.sync()).unwrap();
+        [Advice::Random, Advice::DontNeed].into_iter().for_each(|advice| file.advise(0, 0, advice));
+        for (number, expected) in content.chunks(10_000).enumerate() {
+            let (offset, mut out) = (10_000 * number as u64, vec![0; expected.len()]);
+            if !file.try_read(offset, &mut out).unwrap() {
+                file.read(offset, &mut out).unwrap();
+            }
+            assert!(out == expected);
+        }
+    }
+}

@@ -6,6 +6,7 @@
 mod block;
 mod cache;
 pub mod cipher;
+pub mod cold_disk;
 mod cursor;
 pub mod disk;
 pub mod file;
