@@ -1,17 +1,19 @@
-"""Make the mirror's FOR, which always reads ahead, compute one row at a time of a query that stays in the mirror.
+"""Make the mirror's loops and cursors compute their rows when PostgreSQL's would.
 
-The query repeats each row to fill one read, and the loop skips the copies. See `REPEAT_MARK`.
+The mirror's FOR always reads ahead. So a query repeats each row to fill one read, and the loop skips the copies. See
+`REPEAT_MARK`.
 """
 
 from __future__ import annotations
 
+import json
 from collections.abc import Sequence
 from itertools import groupby
 
 from aurora_mysql.postgresql.code.announcements import list_calls, write_names
 from aurora_mysql.postgresql.code.embedded_sql import QUERY_KEYWORDS
-from aurora_mysql.postgresql.code.requests import LOOP_ROWS
-from aurora_mysql.postgresql.lexer import Token
+from aurora_mysql.postgresql.code.requests import CURSOR_MARK, LOOP_ROWS, WRITE_CURSOR_PREFIX, Options
+from aurora_mysql.postgresql.lexer import Token, quote_literal
 
 _OPERATOR_CHARACTERS = frozenset("+-*/<>=~!@#%^&|`?")
 
@@ -40,3 +42,12 @@ def write_repetition(condition: str) -> tuple[str, str]:
         f") mirror_row OFFSET 0) mirror_row LEFT JOIN pg_catalog.generate_series(1, {count}) mirror_copy ON {condition}"
         f" OFFSET CASE WHEN {condition} THEN {later - first} END ",
     )
+
+
+def write_cursor_start(source: str, fetch: Sequence[Token]) -> str:
+    """Return the call that follows a FETCH or MOVE that may read no row, because that still runs a cursor's write."""
+    start = max((at + 1 for at, token in enumerate(fetch[:-1]) if token.keyword in ("FROM", "IN")), default=0)
+    if all(token.keyword in ("NEXT", "FIRST", "LAST", "FORWARD", "ALL") for token in fetch[1 : max(start - 1, 0)]):
+        return ""
+    mark, options = map(quote_literal, (CURSOR_MARK + WRITE_CURSOR_PREFIX, json.dumps(Options("more"))))
+    return f"pg_catalog.mirror_start_cursor({source[fetch[start].start : fetch[-1].end]}, {mark}, {options})"

@@ -18,14 +18,14 @@ from aurora_mysql.postgresql.code.embedded_sql import (
     needs_session,
     uses_session,
 )
-from aurora_mysql.postgresql.code.loop_rows import write_effect_test, write_repetition
+from aurora_mysql.postgresql.code.loop_rows import write_cursor_start, write_effect_test, write_repetition
 from aurora_mysql.postgresql.code.replaced_calls import REPLACED_FUNCTION
 from aurora_mysql.postgresql.code.requests import LOOP_ROWS, REPEAT_MARK, Options, Use, write_request
 from aurora_mysql.postgresql.code.setting_names import find_setting
 from aurora_mysql.postgresql.lexer import Token, quote_literal, split_tokens, tokenize
 
 _LIST_ENDS = ("END", "ELSE", "ELSIF", "ELSEIF", "WHEN", "EXCEPTION")
-_WITHOUT_SQL = ("NULL", "GET", "FETCH", "MOVE", "CLOSE", "CALL")
+_WITHOUT_SQL = ("NULL", "GET", "CLOSE", "CALL")
 _NEW_OBJECTS = ("EXTENSION", "FUNCTION", "AGGREGATE", "TYPE", "DOMAIN")
 #: The types whose assignment casts differ from reading a value's text, with the cast that comes first.
 _ASSIGNMENT_CASTS = {
@@ -431,6 +431,10 @@ class _Rewriter:
                 self._read_raise(names)
             case "OPEN":
                 self._read_open(names)
+            case "FETCH" | "MOVE":
+                if condition := write_cursor_start(self._source, self._read_until("INTO", ";")):
+                    self._read_until(";")
+                    self._insert(self._tokens[self._at].start, f"; IF {condition} THEN END IF")
             case "EXECUTE":
                 self._rewrite_execute(self._read_until(";"), "discard", names)
             case keyword if keyword not in _WITHOUT_SQL:

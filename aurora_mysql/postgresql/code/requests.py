@@ -14,10 +14,13 @@ from aurora_mysql.postgresql.lexer import quote_literal
 #: - none: it expects no rows. discard: it only counts them. first: it has an INTO clause. all: it reads all rows.
 #: - value: it takes the text of the only value. single: it takes that value with its type, under the name "value".
 #: - cast: it returns the rows from a function in SQL, with the types of that function.
-#: - loop, cursor: it reads rows with FOR, or with FETCH. more: it reads further rows of such a query's open cursor.
+#: - loop, cursor: it reads rows with FOR, or with FETCH. more: it reads further rows of such a query's open cursor,
+#:   or with `max_rows` 0 only starts it.
 Use = Literal["none", "discard", "first", "all", "value", "single", "cast", "loop", "cursor", "more"]
 #: A query that reads the rows of a cursor of the session begins with this and the cursor's name.
 CURSOR_MARK = "/*mirror cursor "
+#: The name of a cursor whose statement writes begins with this.
+WRITE_CURSOR_PREFIX = "write_"
 #: PL/pgSQL's FOR reads this many rows at first, and then at each time.
 LOOP_ROWS = 10, 50
 #: A query that ends with this repeats each row as often as FOR reads rows, so that the loop reads one at a time.

@@ -140,6 +140,11 @@ BEGIN
     RETURN reply->>0;
 END $$;
 
+-- Has the session run the write of a cursor whose query begins with the mark, unless a fetch has done that.
+CREATE FUNCTION mirror_start_cursor(cursor_name refcursor, mark text, options text) RETURNS bool LANGUAGE sql
+RETURN (SELECT mirror_run(options, split_part(statement, ' ', 3), '{}') IS NULL FROM pg_cursors
+    WHERE name = cursor_name::text AND starts_with(statement, mark));
+
 -- Volatile code announces each of its own statements that calls a STABLE function, because all requests of that
 -- statement share a read view. The planner evaluates this function, so the other statements pay nothing.
 CREATE FUNCTION mirror_has_stable(names name[]) RETURNS bool IMMUTABLE SET search_path = pg_catalog, pg_temp

@@ -19,7 +19,7 @@ UPDATE pg_proc SET proacl = ARRAY[makeaclitem(proowner, proowner, 'EXECUTE', fal
 WHERE oid IN (SELECT oid FROM mirror_refused)
     AND proname NOT IN (
         'mirror_try', 'mirror_drop', 'mirror_require_types', 'mirror_add_setting', 'mirror_list_settings', 'mirror_clear_setting',
-        'mirror_run', 'mirror_query', 'mirror_enter_block', 'mirror_count_uses',
+        'mirror_run', 'mirror_query', 'mirror_start_cursor', 'mirror_enter_block', 'mirror_count_uses',
         'mirror_finish', 'mirror_hold_view', 'mirror_after', 'mirror_watch_calls');
 UPDATE pg_type SET typoutput = 'oidout'::regproc WHERE typname = 'regrole';
 -- Their input functions look up role names while a statement is parsed, before it can be refused.

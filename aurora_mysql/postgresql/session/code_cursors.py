@@ -10,7 +10,14 @@ import uuid
 from collections.abc import AsyncIterator, Sequence
 
 from aurora_mysql.catalog.model import Table
-from aurora_mysql.postgresql.code.requests import CURSOR_MARK, LOOP_ROWS, REPEAT_MARK, Options, write_request
+from aurora_mysql.postgresql.code.requests import (
+    CURSOR_MARK,
+    LOOP_ROWS,
+    REPEAT_MARK,
+    WRITE_CURSOR_PREFIX,
+    Options,
+    write_request,
+)
 from aurora_mysql.postgresql.demand import Demand
 from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.lexer import quote_literal
@@ -46,10 +53,10 @@ def _find_table_ids(entry: CachedStatement) -> set[int]:
 
 
 async def open_cursor(
-    session: CommandSession, owner: object, statement: Statement, outcome: Outcome, demand: Demand
+    session: CommandSession, owner: object, statement: Statement, outcome: Outcome, demand: Demand, *, is_write: bool
 ) -> str:
     """Keep a deferred stream for the code that the connection `owner` runs, and return the cursor's name."""
-    name, depth = uuid.uuid4().hex, len(session.transaction.savepoints)
+    name, depth = WRITE_CURSOR_PREFIX * is_write + uuid.uuid4().hex, len(session.transaction.savepoints)
     portal = Portal(session.prepared.describe(statement), (), (), depth, demand=demand, owner=owner)
     portal.start(outcome)
     if session.database.is_private and statement.tree and not statement.schema.find_user_tables(statement.tree):
@@ -95,7 +102,10 @@ def write_cursor_query(name: str, items: Sequence[str], *, is_loop: bool, reads_
 
 
 async def read_cursor(session: CommandSession, name: str, max_rows: int) -> str | None:
-    """Return further rows as JSON, or None after the last."""
+    """Return further rows as JSON, or None after the last. With `max_rows` 0, only run the cursor's write."""
+    if not max_rows:
+        await session.portals.start(name)
+        return None
     portal, rows = session.portals.get(name, "cursor"), list[list[str | None]]()
     while len(rows) < max_rows and (batch := await portal.fetch(max_rows - len(rows))) is not None:
         rows += decode_texts(batch)

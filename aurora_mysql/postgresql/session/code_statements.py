@@ -236,13 +236,14 @@ async def _run_statement(
         is_checked = options.use == "first" and not options.is_dynamic and _find_row_check(session) is not None
         options = options._replace(max_rows=2) if is_checked else options
         demand = Demand(statement.sql, options.max_rows, is_stepwise=options.use in ("loop", "cursor"))
-        if options.use == "cursor" and not entry.only_reads and statement.fields is not None:
+        if is_write := options.use == "cursor" and not entry.only_reads and statement.fields is not None:
             outcome, demand.is_deferred = Outcome("SELECT", run_at_first_fetch(session, entry, params)), True
         else:
             with change_write_context(session, demand=demand):
                 outcome = await session.run_in_code(entry, params)
         if demand.is_deferred:
-            return _Result(statement, [], 0, await open_cursor(session, owner, statement, outcome, demand))
+            name = await open_cursor(session, owner, statement, outcome, demand, is_write=is_write)
+            return _Result(statement, [], 0, name)
         return await _read_result(options, statement, outcome)
     except PgError as error:
         error.fields.pop("P", None)

@@ -127,6 +127,12 @@ class Portals:
             await self.buffer_streams()
         return await portal.fetch(max_rows)
 
+    async def start(self, name: str) -> None:
+        """Buffer the first rows of a portal, unless it has some, or has ended."""
+        portal = self._by_name.get(name)
+        if portal is not None and portal.stream is not None and not (portal.batches or portal.has_failed):
+            await portal.read_ahead()
+
     async def add(self, name: str, portal: Portal) -> None:
         if not name:
             await self.close(name)

@@ -254,6 +254,21 @@ DO $$ DECLARE a int := 1; c refcursor; BEGIN
 END $$;
 SELECT array_agg((id, n) ORDER BY id) FROM log;
 TRUNCATE log;
+-- A fetch that reads no row runs the write too.
+CREATE FUNCTION stay(name refcursor, statement int) RETURNS bool LANGUAGE plpgsql AS $$ BEGIN
+    MOVE RELATIVE statement FROM name; RETURN FOUND;
+END $$;
+DO $$ DECLARE a int; c refcursor; BEGIN
+    OPEN c FOR INSERT INTO log (n) VALUES (1), (2) RETURNING n; MOVE 0 FROM c; PERFORM put(FOUND::int);
+    FETCH c INTO a; MOVE FORWARD 0 IN c; PERFORM put(a); MOVE FORWARD 5 IN c; MOVE 0 FROM c; CLOSE c;
+    OPEN c SCROLL FOR INSERT INTO log (n) VALUES (3) RETURNING n; FETCH PRIOR FROM c INTO a; CLOSE c;
+    OPEN c FOR DELETE FROM log WHERE n = 0 RETURNING n; FETCH ABSOLUTE 0 FROM c INTO a; CLOSE c;
+    OPEN c FOR INSERT INTO log (n) VALUES (4) RETURNING n; PERFORM put(stay(c, 0)::int); CLOSE c;
+    OPEN c FOR SELECT put(5) FROM log; MOVE 0 FROM c; CLOSE c;
+    OPEN c FOR SELECT 1; MOVE 0 FROM c; CLOSE c;
+END $$;
+SELECT array_agg((id, n) ORDER BY id) FROM log;
+TRUNCATE log;
 CREATE OPERATOR ### (RIGHTARG = int, FUNCTION = put);
 DO $$ DECLARE r record; BEGIN
     FOR r IN SELECT ### 1 UNION ALL SELECT ### 2 LOOP EXIT; END LOOP;
