@@ -266,22 +266,29 @@ def leave_view(session: Session) -> AbstractContextManager[None]:
     return change_write_context(session, view=None)
 
 
+#: Raises 23503 if one of the violations remains.
+CheckKeys = Callable[[Sequence[PostponedKey]], Awaitable[None]]
+
+
 class DeferredTrigger(NamedTuple):
     """A constraint trigger has rows for which it fires at the commit, unless SET CONSTRAINTS says otherwise.
 
-    The triggers of the same rows share `fire`, which takes those that are due, and fires them row by row.
+    The triggers of the same rows share `fire`, which takes those that are due, and fires them row by row. In between,
+    it checks the violations of foreign keys by those rows. Those up to `last_violation` are from earlier statements.
     """
 
     table: Table
     name: str
     is_initially_deferred: bool
-    fire: Callable[[Sequence[DeferredTrigger]], Awaitable[None]]
+    last_violation: int
+    fire: Callable[[Sequence[DeferredTrigger], CheckKeys], Awaitable[None]]
 
 
 class Transaction(Protocol):
     """Plans use this part of the session's transaction."""
 
     deferred_triggers: list[DeferredTrigger]
+    postponed_keys: list[PostponedKey]
     #: The ids of the tables whose snapshot TRUNCATE has emptied.
     truncated_tables: frozenset[int]
 

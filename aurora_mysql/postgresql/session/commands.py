@@ -141,14 +141,14 @@ async def _set_constraints(command: _Command) -> Outcome:
         transaction.deferrals = {**transaction.deferrals, **dict.fromkeys(names, is_deferred)}
     if session.is_only_statement:
         transaction.warn("25P01", "SET CONSTRAINTS can only be used in transaction blocks")
-    await transaction.fire_deferred(is_commit=False)
     due, _ = transaction.split_keys(deferred)
+    await transaction.fire_deferred(session.check_keys, due)
     await session.check_keys(due)
     if transaction.savepoints or session.mirrors.is_in_code:
-        transaction.checked_keys.update((id(violation), violation) for violation in due)
+        transaction.checked_keys.update((violation.number, violation) for violation in due)
     else:
-        checked = {*transaction.checked_keys, *map(id, due)}
-        transaction.postponed_keys[:] = [one for one in transaction.postponed_keys if id(one) not in checked]
+        checked = {*transaction.checked_keys, *(one.number for one in due)}
+        transaction.postponed_keys[:] = [one for one in transaction.postponed_keys if one.number not in checked]
         transaction.checked_keys.clear()
     return Outcome("SET CONSTRAINTS")
 

@@ -155,12 +155,12 @@ class ClientSession:
 
     async def check_keys(self, violations: Sequence[PostponedKey]) -> None:
         """Raise 23503 if one of these postponed violations of foreign keys remains."""
-        if unchecked := [one for one in violations if id(one) not in self.transaction.checked_keys]:
+        if unchecked := [one for one in violations if one.number not in self.transaction.checked_keys]:
             await self.mirrors.follow_draft()
             await check_postponed(self, await self.mirrors.database.refresh(self.ctx), unchecked)
 
     async def _prepare_commit(self) -> None:
-        await self.transaction.fire_deferred(is_commit=True)
+        await self.transaction.fire_deferred(self.check_keys)
         await self.portals.close_code_cursors()
         if self.transaction.postponed_keys:
             await self.check_keys(self.transaction.postponed_keys)

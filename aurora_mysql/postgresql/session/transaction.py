@@ -9,9 +9,10 @@ from __future__ import annotations
 import asyncio
 import datetime as dt
 import time
+from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, nullcontext
-from itertools import groupby
+from itertools import groupby, takewhile
 from typing import NamedTuple
 
 from aurora_mysql.catalog.model import ForeignKey, Index, Table
@@ -34,7 +35,7 @@ from aurora_mysql.postgresql.session.reused_keys import HiddenRows
 from aurora_mysql.postgresql.session.searched_values import SearchedValues
 from aurora_mysql.postgresql.session.serial_order import Reads, SerialOrder
 from aurora_mysql.postgresql.session.settings import Settings
-from aurora_mysql.postgresql.statement import Client, DeferredTrigger, Needs, RowPlan, Session
+from aurora_mysql.postgresql.statement import CheckKeys, Client, DeferredTrigger, Needs, RowPlan, Session
 from aurora_mysql.postgresql.write.violations import is_exact
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.postponed_key import PostponedKey
@@ -93,7 +94,7 @@ class SessionTransaction:
         self.notifications = Notifications(hub, ctx.database, ctx.connection_id)
         self.advisory_locks = AdvisoryLocks(services.engine, ctx)
         self.postponed_keys = ctx.postponed_keys = list[PostponedKey]()
-        #: Those that SET CONSTRAINTS has found resolved, by their ids. They keep their places, because a rollback to a
+        #: Those that a check has found resolved, by their numbers. They keep their places, because a rollback to a
         #: savepoint or in a block of code can bring them back.
         self.checked_keys: dict[int, PostponedKey] = {}
         #: The choices of SET CONSTRAINTS, by the name of a foreign key or None for all. It is replaced, never changed.
@@ -210,17 +211,29 @@ class SessionTransaction:
         return parts
 
     def list_pending_keys(self) -> list[PostponedKey]:
-        return [violation for violation in self.postponed_keys if id(violation) not in self.checked_keys]
+        return [violation for violation in self.postponed_keys if violation.number not in self.checked_keys]
 
     def defers(self, trigger: DeferredTrigger) -> bool:
         return self.deferrals.get(trigger.name, self.deferrals.get(None, trigger.is_initially_deferred))
 
-    async def fire_deferred(self, *, is_commit: bool) -> None:
-        """Fire the constraint triggers that are due, and those that they cause."""
+    async def fire_deferred(self, check_keys: CheckKeys, due_keys: Sequence[PostponedKey] | None = None) -> None:
+        """Fire the constraint triggers that are due, and those that they cause, each after the keys of earlier writes.
+
+        SET CONSTRAINTS passes `due_keys`. Without them, everything is due.
+        """
+        is_commit, pending = due_keys is None, OrderedDict[int, PostponedKey]()
+
+        async def check_pending(violations: Sequence[PostponedKey]) -> None:
+            if checked := [one for one in violations if pending.pop(one.number, None)]:
+                await check_keys(checked)
+                self.checked_keys.update((one.number, one) for one in checked)
+
         while due := [one for one in self.deferred_triggers if is_commit or not self.defers(one)]:
             self.deferred_triggers[:] = [one for one in self.deferred_triggers if not is_commit and self.defers(one)]
-            for fire, triggers in groupby(due, lambda trigger: trigger.fire):
-                await fire(list(triggers))
+            pending.update((one.number, one) for one in (self.list_pending_keys() if due_keys is None else due_keys))
+            for (fire, last), triggers in groupby(due, lambda trigger: (trigger.fire, trigger.last_violation)):
+                await check_pending([pending[number] for number in takewhile(last.__ge__, pending)])
+                await fire(list(triggers), check_pending)
 
     async def record_searches(self, session: Session, entry: CachedStatement, params: Parameters) -> None:
         """Note the rows that a query or write is about to read, if the transaction is SERIALIZABLE.

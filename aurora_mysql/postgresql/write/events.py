@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Collection, Iterator, Mapping, Sequen
 from contextlib import AbstractContextManager, ExitStack, asynccontextmanager
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
+from itertools import count
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.catalog.values.converters import converter
@@ -17,6 +18,7 @@ from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.lexer import tokenize
 from aurora_mysql.postgresql.rows.storage import is_generated
 from aurora_mysql.postgresql.statement import (
+    CheckKeys,
     DeferredTrigger,
     EventGroup,
     Postponed,
@@ -28,6 +30,7 @@ from aurora_mysql.postgresql.write.key_actions import KEY_TRIGGER_NAME, KeyPlan,
 from aurora_mysql.postgresql.write.size_limit import SizeLimit
 from aurora_mysql.postgresql.write.triggers import Change, Trigger, list_triggers
 from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.context.postponed_key import PostponedKey
 from aurora_mysql.sql.result import Value
 
 #: MySQL's stored expressions quote every column. A string matches too, as an empty name.
@@ -173,6 +176,8 @@ class _RowEvents:
         #: Each row begins with the number of its run and triggers.
         self._numbers: dict[tuple[EventRun, tuple[Trigger, ...]], int] = {}
         self._deferred: set[tuple[int, str]] = set()
+        #: With deferred triggers, these are the violations of deferred keys, by the position of their row.
+        self._violations: dict[int, list[PostponedKey]] = {}
         #: Set if the statement has no other work left.
         self.is_only_work = False
 
@@ -182,9 +187,10 @@ class _RowEvents:
 
     def defer_triggers(self) -> None:
         """Hand the constraint triggers that don't fire with the statement over to the transaction."""
-        transaction = self._session.transaction
+        transaction, fire = self._session.transaction, self._fire_deferred
+        last = transaction.postponed_keys[-1].number if transaction.postponed_keys else -1
         for trigger in (one for _, triggers in self._numbers for one in triggers if one.is_deferrable):
-            deferred = DeferredTrigger(trigger.table, trigger.name, trigger.is_initially_deferred, self._fire_deferred)
+            deferred = DeferredTrigger(trigger.table, trigger.name, trigger.is_initially_deferred, last, fire)
             if _identify(trigger) not in self._deferred and transaction.defers(deferred):
                 self._deferred.add(_identify(trigger))
                 transaction.deferred_triggers.append(deferred)
@@ -195,6 +201,7 @@ class _RowEvents:
         is_unobserved = self.is_only_work and not (others or first_triggers)
         is_order_free = first.event.keys is not None and not first.event.keys.timing.waits
         keys = KeyRun(self._session, follows_deletions=is_unobserved and is_order_free)
+        violations = self._session.transaction.postponed_keys
 
         async def fire(run: EventRun, triggers: Sequence[Trigger], old: Row, new: Row) -> None:
             if due := [one for one in triggers if _identify(one) not in self._deferred]:
@@ -204,26 +211,34 @@ class _RowEvents:
         with ExitStack() as busy:
             for run in {run for run, _ in self._numbers}:
                 busy.enter_context(use_table(self._session, run.event.table))
-            async for run, triggers, old, new in self._read():
+            async for position, run, triggers, old, new in self._read():
                 await fire(run, [one for one in triggers if one.name < KEY_TRIGGER_NAME], old, new)
                 if run.keys is not None:
+                    start = len(violations)
                     await keys.add(run.keys, old, new)
+                    if self._deferred:
+                        await keys.flush()
+                        if added := violations[start:]:
+                            self._violations[position] = added
                 await fire(run, [one for one in triggers if one.name >= KEY_TRIGGER_NAME], old, new)
             await keys.flush()
 
-    async def _fire_deferred(self, due: Sequence[DeferredTrigger]) -> None:
+    async def _fire_deferred(self, due: Sequence[DeferredTrigger], check_keys: CheckKeys) -> None:
         names = set(map(_identify, due))
-        async for run, triggers, old, new in self._read():
-            await run.fire_after([one for one in triggers if _identify(one) in names], old, new)
+        async for position, run, triggers, old, new in self._read():
+            fired = [one for one in triggers if _identify(one) in names]
+            await run.fire_after([one for one in fired if one.name < KEY_TRIGGER_NAME], old, new)
+            await check_keys(self._violations.get(position, ()))
+            await run.fire_after([one for one in fired if one.name >= KEY_TRIGGER_NAME], old, new)
 
-    async def _read(self) -> AsyncIterator[tuple[EventRun, tuple[Trigger, ...], Row, Row]]:
-        kinds, time_slice = list(self._numbers), TimeSlice(self._session.ctx)
+    async def _read(self) -> AsyncIterator[tuple[int, EventRun, tuple[Trigger, ...], Row, Row]]:
+        kinds, time_slice, positions = list(self._numbers), TimeSlice(self._session.ctx), count()
         async for batch in read_batches(await self._collector.finish()):
             for number, old_width, *values in list(batch):
                 if time_slice.is_over():
                     await time_slice.yield_now()
                 run, triggers = kinds[number]
-                yield run, triggers, tuple(values[:old_width]), tuple(values[old_width:])
+                yield next(positions), run, triggers, tuple(values[:old_width]), tuple(values[old_width:])
 
 
 def _identify(trigger: Trigger | DeferredTrigger) -> tuple[int, str]:

@@ -42,7 +42,7 @@ async def check_postponed(session: Session, schema: MirrorSchema, violations: Se
 
 async def check_remaining_children(session: Session, parent: Table, violation: PostponedKey) -> None:
     """Record the violation if an action's statement has left a child. Raise 40001 if the snapshot has hidden it."""
-    tx, (child, key, values, _) = session.ctx.transaction, violation
+    tx, (child, key, values, *_) = session.ctx.transaction, violation
     assert tx is not None
     assert session.ctx.postponed_keys is not None
     if rows := await find_by_columns(tx, child, key.columns, values, key_collations(parent, key.ref_columns)):
@@ -62,7 +62,7 @@ def refuse_postponed(session: Session, changed: Sequence[Table], renamed: Sequen
             raise PgError(
                 "55006", f'cannot {command} "{table.name}" because it is in use or has pending trigger events'
             )
-    for child, key, _, is_orphan in session.transaction.list_pending_keys():
+    for child, key, _, is_orphan, _ in session.transaction.list_pending_keys():
         child_name = child.database, child.name
         name = child_name if is_orphan or child_name in old_names else (key.ref_database, key.ref_table)
         if name in changed_names:

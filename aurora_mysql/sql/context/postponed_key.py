@@ -9,9 +9,13 @@ from aurora_mysql.redo.record import KeyValues
 
 
 class PostponedKey(NamedTuple):
-    """A row of `child` has `values` that no parent has. `is_orphan` is False if the parent was changed or deleted."""
+    """A row of `child` has `values` that no parent has. `is_orphan` is False if the parent was changed or deleted.
+
+    A later violation has a higher `number`.
+    """
 
     child: Table
     key: ForeignKey
     values: KeyValues
     is_orphan: bool
+    number: int

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import count
 
 from aurora_mysql.catalog.model import Catalog, ForeignKey, Table
 from aurora_mysql.errors import ER, MySQLError, mysql_error
@@ -13,6 +14,8 @@ from aurora_mysql.sql.context.required_privileges import ANY_TABLE_PRIVILEGE
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.ddl.printer import format_foreign_key
 from aurora_mysql.sql.result import Value
+
+_violation_numbers = count()
 
 
 class ForeignKeyError(MySQLError):
@@ -55,12 +58,12 @@ def list_unread_columns(catalog: Catalog, written: Table, table: Table) -> set[s
 def describe_violation(child: Table, fk: ForeignKey, table: Table, row: Row, *, is_orphan: bool) -> PostponedKey:
     """Describe a violation by a `row` of `table`, which is the child if it `is_orphan`, and otherwise the parent."""
     values = tuple(row[table.position[name.lower()]] for name in (fk.columns if is_orphan else fk.ref_columns))
-    return PostponedKey(child, fk, values, is_orphan)
+    return PostponedKey(child, fk, values, is_orphan, next(_violation_numbers))
 
 
 def build_error(catalog: Catalog, ctx: SessionContext, violation: PostponedKey) -> MySQLError:
     """Build error 1452 or 1216 for a row that has no parent, and 1451 or 1217 for one that a child references."""
-    child, fk, _, is_orphan = violation
+    child, fk, _, is_orphan, _ = violation
     if is_orphan:
         tables = [(key.ref_database, key.ref_table) for key in child.foreign_keys]
     else:
@@ -69,7 +72,7 @@ def build_error(catalog: Catalog, ctx: SessionContext, violation: PostponedKey) 
 
 
 def build_postponed_error(catalog: Catalog, ctx: SessionContext, violation: PostponedKey) -> MySQLError:
-    child, fk, _, is_orphan = violation
+    child, fk, _, is_orphan, _ = violation
     other = (fk.ref_database, fk.ref_table) if is_orphan else (child.database, child.name)
     return _build_error(catalog, ctx, violation, [other])
 
@@ -78,7 +81,7 @@ def _build_error(
     catalog: Catalog, ctx: SessionContext, violation: PostponedKey, tables: list[tuple[str, str]]
 ) -> MySQLError:
     """Build an error that has details only if the user has some privilege on all `tables`."""
-    child, fk, values, is_orphan = violation
+    child, fk, values, is_orphan, _ = violation
     accounts = accounts_of(catalog, ctx)
     if not all(has_privilege(catalog, accounts, ANY_TABLE_PRIVILEGE, *table) for table in tables):
         return mysql_error(ER.NO_REFERENCED_ROW if is_orphan else ER.ROW_IS_REFERENCED)
