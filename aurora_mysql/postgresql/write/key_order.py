@@ -66,6 +66,8 @@ def choose_timing(scope: Scope, *, has_mysql_triggers: bool, calls_code: bool) -
     # If a later part changes a new row's parent, PostgreSQL's check fails before the action can reach that row.
     effects = {find_effect(key, is_deletion=one) for key in table.foreign_keys for one in (False, True)}
     waits_as_part = waits or acts or bool(events - {"DELETE"} and effects - {"CHECK"})
+    # The check of a deferred key takes its place among the deferred triggers of the other parts.
+    waits_as_part |= any(key.deferral for key in table.foreign_keys) and _has_deferrable_triggers(catalog)
     fires_triggers = has_order and any(
         not trigger.is_row
         for changed in changes
@@ -73,6 +75,11 @@ def choose_timing(scope: Scope, *, has_mysql_triggers: bool, calls_code: bool) -
         for trigger in list_triggers(child, find_effect(key, is_deletion=changed is None))
     )
     return KeyTiming(waits, waits_as_part, has_order, fires_triggers)
+
+
+def _has_deferrable_triggers(catalog: Catalog) -> bool:
+    triggers = (one for table in catalog.tables.values() for one in table.postgresql_triggers)
+    return any(one.action.startswith("DEFERRABLE ") for one in triggers)
 
 
 def find_effect(key: ForeignKey, *, is_deletion: bool) -> Effect:
