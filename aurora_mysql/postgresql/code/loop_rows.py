@@ -13,7 +13,7 @@ from itertools import groupby
 from aurora_mysql.postgresql.code.announcements import list_calls, write_names
 from aurora_mysql.postgresql.code.embedded_sql import QUERY_KEYWORDS
 from aurora_mysql.postgresql.code.requests import CURSOR_MARK, LOOP_ROWS, WRITE_CURSOR_PREFIX, Options
-from aurora_mysql.postgresql.lexer import Token, quote_literal
+from aurora_mysql.postgresql.lexer import Token, quote_literal, quote_name
 
 _OPERATOR_CHARACTERS = frozenset("+-*/<>=~!@#%^&|`?")
 
@@ -44,10 +44,12 @@ def write_repetition(condition: str) -> tuple[str, str]:
     )
 
 
-def write_cursor_start(source: str, fetch: Sequence[Token]) -> str:
+def write_cursor_start(fetch: Sequence[Token]) -> str:
     """Return the call that follows a FETCH or MOVE that may read no row, because that still runs a cursor's write."""
     start = max((at + 1 for at, token in enumerate(fetch[:-1]) if token.keyword in ("FROM", "IN")), default=0)
     if all(token.keyword in ("NEXT", "FIRST", "LAST", "FORWARD", "ALL") for token in fetch[1 : max(start - 1, 0)]):
         return ""
     mark, options = map(quote_literal, (CURSOR_MARK + WRITE_CURSOR_PREFIX, json.dumps(Options("more"))))
-    return f"pg_catalog.mirror_start_cursor({source[fetch[start].start : fetch[-1].end]}, {mark}, {options})"
+    # A variable's name may be a reserved word of SQL.
+    cursor = "".join(quote_name(one.name) if one.kind == "word" else one.text for one in fetch[start:])
+    return f"pg_catalog.mirror_start_cursor({cursor}, {mark}, {options})"

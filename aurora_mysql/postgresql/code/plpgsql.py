@@ -35,7 +35,11 @@ _ASSIGNMENT_CASTS = {
 _RAISE_LEVELS = ("DEBUG", "LOG", "INFO", "NOTICE", "WARNING", "EXCEPTION")
 #: Unlike PERFORM, this changes neither FOUND nor ROW_COUNT.
 _ENTER_BLOCK = " IF pg_catalog.mirror_enter_block() THEN END IF;"
-_SET_FOUND = "GET DIAGNOSTICS mirror_count = ROW_COUNT; FOUND := mirror_count > 0"
+_COUNT = "mirror_count pg_catalog.int8;"
+_GET_COUNT = "GET DIAGNOSTICS mirror_count = ROW_COUNT"
+_SET_FOUND = f"{_GET_COUNT}; FOUND := mirror_count > 0"
+#: This is slower, but also works where the code's own variable hides FOUND.
+_SET_HIDDEN_FOUND = f"{_GET_COUNT}; PERFORM FROM pg_catalog.generate_series(1, mirror_count)"
 #: A loop whose query repeats its rows runs its body for the last copy of each. See `REPEAT_MARK`.
 _COPIES = "mirror_copies pg_catalog.int4 := 0;"
 _SKIP_COPIES = (
@@ -90,6 +94,7 @@ class _Rewriter:
         self._may_be_stale = False
         #: An earlier statement has created a function or a type, so that any call or cast may need the session.
         self._has_new_objects = False
+        self._set_found = _SET_FOUND
         #: The declarations and statements of a block that must surround the current statement.
         self._declarations: list[str] = []
         self._preparations: list[str] = []
@@ -310,8 +315,8 @@ class _Rewriter:
         max_rows = 0 if not target else 2 if target[1].keyword == "STRICT" else 1
         statement = f"EXECUTE {self._write_request(use, sql, names, max_rows)} {self._get_text(target)}"
         if sets_found:
-            self._declarations.append("mirror_count pg_catalog.int8;")
-        self._replace(tokens, f"{statement}; {_SET_FOUND}" if sets_found else statement)
+            self._declarations.append(_COUNT)
+        self._replace(tokens, f"{statement}; {self._set_found}" if sets_found else statement)
 
     # -- blocks -------------------------------------------------------------------------------------------------
 
@@ -343,6 +348,8 @@ class _Rewriter:
     def _read_declaration(self, names: Names) -> Names:
         first, name = self._at, self._take()
         self._cursors.pop(name.name, None)
+        if name.name == "found":
+            self._set_found = _SET_HIDDEN_FOUND
         declaration = self._read_until(";")
         self._take()
         words = [token.keyword for token in declaration]
@@ -432,9 +439,7 @@ class _Rewriter:
             case "OPEN":
                 self._read_open(names)
             case "FETCH" | "MOVE":
-                if condition := write_cursor_start(self._source, self._read_until("INTO", ";")):
-                    self._read_until(";")
-                    self._insert(self._tokens[self._at].start, f"; IF {condition} THEN END IF")
+                self._read_fetch()
             case "EXECUTE":
                 self._rewrite_execute(self._read_until(";"), "discard", names)
             case keyword if keyword not in _WITHOUT_SQL:
@@ -508,6 +513,13 @@ class _Rewriter:
         if self._accept("USING"):
             for option in split_tokens(self._read_until(";"), ","):
                 self._rewrite_text(option[3 if option[1].text == ":" else 2 :], names)
+
+    def _read_fetch(self) -> None:
+        if call := write_cursor_start(self._read_until("INTO", ";")):
+            self._read_until(";")
+            self._declarations.append(_COUNT)
+            # The call copies the queries of all open cursors, which contain their rows.
+            self._insert(self._tokens[self._at].start, f"; {_GET_COUNT}; IF mirror_count = 0 AND {call} THEN END IF")
 
     def _read_open(self, names: Names) -> None:
         self._take()

@@ -267,6 +267,16 @@ DO $$ DECLARE a int; c refcursor; BEGIN
     OPEN c FOR SELECT put(5) FROM log; MOVE 0 FROM c; CLOSE c;
     OPEN c FOR SELECT 1; MOVE 0 FROM c; CLOSE c;
 END $$;
+DO $$ DECLARE a int; "desc" CURSOR FOR SELECT 6; BEGIN
+    OPEN desc; FETCH ABSOLUTE 1 FROM desc INTO a; PERFORM put(a);
+END $$;
+-- A statement sets the built-in FOUND, not a variable that hides it.
+DO $$ DECLARE a int; BEGIN
+    DECLARE found bool := false; BEGIN
+        UPDATE log SET n = n; GET DIAGNOSTICS a = ROW_COUNT; INSERT INTO log (n) VALUES (a), (found::int);
+    END;
+    INSERT INTO log (n) VALUES (found::int);
+END $$;
 SELECT array_agg((id, n) ORDER BY id) FROM log;
 TRUNCATE log;
 CREATE OPERATOR ### (RIGHTARG = int, FUNCTION = put);
