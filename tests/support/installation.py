@@ -9,7 +9,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -76,11 +76,19 @@ def refused_release() -> Path:
 def prepare_release(release_commit: str) -> Path:
     """Return an installation of a release, which is built once from the repository's history and then kept."""
     installation = CARGO_TARGET_DIR / "releases" / f"{release_commit}-{sys.implementation.cache_tag}"
+    return _build_once(installation, functools.partial(_build_release, release_commit))
+
+
+def _build_once(installation: Path, build: Callable[[Path], Path]) -> Path:
+    """Create `installation` if it is missing. `build` gets a scratch directory, and returns its result in there."""
+    # Some tests hold the lock for minutes. The rename is atomic, so an existing installation needs no lock.
+    if installation.exists():
+        return installation
     with lock_build():
         if not installation.exists():
             installation.parent.mkdir(exist_ok=True)
             with tempfile.TemporaryDirectory(dir=installation.parent) as scratch:
-                _build_release(release_commit, Path(scratch)).rename(installation)
+                build(Path(scratch)).rename(installation)
     return installation
 
 
@@ -103,10 +111,11 @@ def _build_release(commit: str, scratch: Path) -> Path:
 
 
 @pytest.fixture(scope="session")
-def working_tree(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Return an installation of the working tree."""
-    with lock_build():
-        return _build(ROOT, tmp_path_factory.mktemp("working-tree"))
+def working_tree(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> Path:
+    """Return an installation of the working tree, which all workers of this run share."""
+    own = tmp_path_factory.getbasetemp()
+    shared = own.parent if hasattr(pytestconfig, "workerinput") else own
+    return _build_once(shared / "working-tree", lambda scratch: _build(ROOT, scratch / "site"))
 
 
 def install(installation: Path, site: Path) -> None:
