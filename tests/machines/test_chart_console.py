@@ -10,8 +10,10 @@ from pathlib import Path
 import pytest
 
 from tests.support.kubernetes.console_checks import ConsoleUser
+from tests.support.machines.fleet import build_hosts_prefix
 from tests.support.machines.network import address
 from tests.support.machines.peers import PeerFleet
+from tests.support.preloaded.plugin import preload
 from tests.unit.test_chart import HELM, Objects, decode, find_config, find_pod, render
 
 pytestmark = [pytest.mark.cluster, pytest.mark.skipif(HELM is None, reason="not installed: helm")]
@@ -78,7 +80,7 @@ class Pods(PeerFleet):
 
 @pytest.mark.parametrize("rolls_out", [False, pytest.param(True, marks=pytest.mark.exhaustive)])
 def test_one_value_turns_on_the_console_and_iam_logins(tmp_path, monkeypatch, rolls_out):
-    with closing(Pods(tmp_path)) as pods, pods.network.inside():
+    with preload(*build_hosts_prefix(tmp_path / "hosts")), closing(Pods(tmp_path)) as pods, pods.network.inside():
         monkeypatch.setattr(socket, "getaddrinfo", pods.resolve)
         pods.apply(has_console=not rolls_out)
         pods.begin(*PODS)
