@@ -149,9 +149,11 @@ SCENARIOS = {
         A COMMIT
         B""",
 }
+#: test_row_versions.py has similar scenarios.
+VARIANTS = ("a subquery keeps its result after a wait", "a joined row keeps its values after a wait")
 
 
-@parametrize_scenarios(SCENARIOS)
+@parametrize_scenarios(SCENARIOS, further=VARIANTS)
 def test_scenario_matches_postgresql(endpoint, reference, name, is_warm):
     ours, theirs = (run_scenario(server, SETUP, SCENARIOS[name], is_warm) for server in (endpoint, reference))
     assert ours == theirs

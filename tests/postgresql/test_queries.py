@@ -10,7 +10,7 @@ from aurora_mysql.postgresql.translate.context import DUCKDB_ONLY_VARIABLE, MIRR
 from tests.postgresql.fuzz.comparison import FAILURES, Case, Verdict, describe, judge, observe, observe_warm
 from tests.postgresql.fuzz.data import create_tables
 from tests.postgresql.fuzz.rounds import run_round
-from tests.support.exhaustive import mark_seeds, mark_variants
+from tests.support.exhaustive import mark_variants
 from tests.support.postgresql import run_endpoint
 
 SECTIONS = {
@@ -115,9 +115,9 @@ def check_round(endpoint, reference, seed, count, *, is_warm=False):
     assert len(others) <= 0.1 * len(results), "\n".join(others)
 
 
-@pytest.mark.parametrize("seed", mark_seeds(range(8), default=(0,)))
-def test_random_statements(endpoint, reference, seed):
-    check_round(endpoint, reference, seed, FULL_ROUND, is_warm=True)
+@pytest.mark.parametrize(("seed", "count"), mark_rounds(range(8), default=0))
+def test_random_statements(endpoint, reference, seed, count):
+    check_round(endpoint, reference, seed, count, is_warm=True)
 
 
 @pytest.mark.parametrize(("seed", "count"), mark_rounds(range(8), default=1))

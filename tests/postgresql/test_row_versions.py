@@ -242,9 +242,17 @@ SCENARIOS = {
         A ROLLBACK TO s
         B""",
 }
+VARIANTS = (
+    "a change of a partial unique index",
+    "an update that changes nothing in a block",
+    "an upsert that changes nothing",
+    "a reversal in two commits",
+    "another joined row matches after a wait",
+    "a stronger table lock goes ahead of those that wait",
+)
 
 
-@parametrize_scenarios(SCENARIOS)
+@parametrize_scenarios(SCENARIOS, further=VARIANTS)
 def test_scenario_matches_postgresql(endpoint, reference, name, is_warm):
     # The session that looks for a deadlock first is PostgreSQL's victim.
     theirs = run_scenario(reference, f"{SETUP}; SET deadlock_timeout = '1min'", SCENARIOS[name], is_warm)

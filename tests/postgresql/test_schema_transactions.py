@@ -7,7 +7,6 @@ import psycopg
 import pytest
 
 from tests.support.cluster import wait_for
-from tests.support.exhaustive import mark_variants
 from tests.support.postgresql import Endpoint, run_endpoint
 from tests.support.postgresql_scripts import assert_same_results, run_statement
 from tests.support.postgresql_tools import dump
@@ -166,7 +165,8 @@ def test_failover_keeps_committed_changes_and_drops_the_others(programs, tmp_pat
         cluster.assert_clean_logs()
 
 
-@pytest.mark.parametrize("row_count", mark_variants([9, 30000], default=[9]))
+@pytest.mark.exhaustive  # by default, the test above ends such a transaction by a failover
+@pytest.mark.parametrize("row_count", [9, 30000])
 def test_backtrack_into_a_transaction_finds_the_state_before_it(programs, tmp_path, row_count):
     with run_endpoint(tmp_path) as endpoint:
         database, cluster = endpoint.create_database(), endpoint.cluster

@@ -54,14 +54,18 @@ def run_scenario(server, setup, scenario, is_warm=False):
     return results
 
 
-def parametrize_scenarios(names):
-    """Give a test `name` and `is_warm`. By default, the scenarios are alternately warm and cold."""
+def parametrize_scenarios(names, *, further=()):
+    """Give a test `name` and `is_warm`. By default, the scenarios are alternately warm and cold.
+
+    Those in `further` are variants of others, and run only with ``--exhaustive``.
+    """
+    assert set(further) <= set(names), f"{further} has an unknown scenario"
     cases = [
         pytest.param(
             name,
             is_warm,
             id=f"{'warm' if is_warm else 'cold'}-{name}",
-            marks=pytest.mark.exhaustive if number % 2 == is_warm else (),
+            marks=pytest.mark.exhaustive if number % 2 == is_warm or name in further else (),
         )
         for is_warm in (False, True)
         for number, name in enumerate(names)
