@@ -12,7 +12,6 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster import ROOT
-from tests.support.exhaustive import mark_variants
 from tests.support.installation import MATURIN, build_cargo_environment, lock_build
 from tests.support.simulated_user import SimulatedUser
 from tests.support.skips import require_postgresql
@@ -96,7 +95,8 @@ def follow_up_to(reader: SimulatedUser) -> Callable[[str], None]:
     return follow
 
 
-@pytest.mark.parametrize("page", mark_variants(PAGES, default=["README.md"]))
+@pytest.mark.exhaustive  # test_newest_python.py follows README.md by default
+@pytest.mark.parametrize("page", PAGES)
 def test_documented_commands_work(follow_up_to: Callable[[str], None], page: str) -> None:
     if page == "docs/develop/postgresql.md":
         require_postgresql()

@@ -34,7 +34,13 @@ RUNS = [
     ("accounts", "routing_prepared"),
 ]
 #: Other runs have the same profile or the same path, so these need ``--exhaustive``.
-FURTHER_RUNS = [("writes", "known"), ("schema", "text"), ("sessions", "prepared"), ("sessions", "duckdb")]
+FURTHER_RUNS = [
+    ("writes", "known"),
+    ("schema", "text"),
+    ("sessions", "prepared"),
+    ("sessions", "duckdb"),
+    ("sessions", "routing_prepared"),
+]
 WARM_RUNS = [("core", "text"), ("core", "prepared")]
 LARGE_RUN = ("large", "text")
 

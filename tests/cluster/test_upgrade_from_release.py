@@ -186,7 +186,8 @@ def test_no_commit_is_lost_and_sessions_survive(tmp_path: Path, installed_releas
 
 
 @needs_programs("git")
-@pytest.mark.parametrize("kills_all", [False, pytest.param(True, marks=pytest.mark.exhaustive)], ids=["writer", "all"])
+@pytest.mark.exhaustive  # tests/manager/test_upgrade_all_clusters.py kills an upgrade by default
+@pytest.mark.parametrize("kills_all", [False, True], ids=["writer", "all"])
 def test_no_commit_is_lost_by_a_kill_during_the_upgrade(tmp_path, installed_release, working_tree, kills_all):
     """Each commit also updates one row and deletes another in a table that is large enough for a delta."""
     site, acknowledged, numbers = tmp_path / "site", [], itertools.count(0, 2)

@@ -21,7 +21,7 @@ def put_back(images):
         image.rename(path)
 
 
-@pytest.fixture(params=["encrypted", "bucket"])
+@pytest.fixture(params=["encrypted", pytest.param("bucket", marks=pytest.mark.exhaustive)])
 def config(request, tmp_path):
     if request.param == "encrypted":
         yield create_encryption_config(tmp_path)

@@ -64,14 +64,8 @@ def write_until_redo_is_deleted(cluster: Cluster) -> None:
     wait_for(is_deleted, 120, "redo to be deleted", every_s=0.1)
 
 
-@pytest.mark.parametrize(
-    ("removal", "readers"),
-    [
-        pytest.param("DROP TABLE d.t", 2, marks=pytest.mark.exhaustive),
-        pytest.param("TRUNCATE d.t", 0, marks=pytest.mark.exhaustive),
-        ("DELETE FROM d.t", 1),
-    ],
-)
+@pytest.mark.exhaustive  # by default, the next test frees a full disk, and test_window.py has the report
+@pytest.mark.parametrize(("removal", "readers"), [("DROP TABLE d.t", 2), ("TRUNCATE d.t", 0), ("DELETE FROM d.t", 1)])
 def test_writes_resume_when_the_rows_are_gone(disk: Path, removal: str, readers: int) -> None:
     with closing(Cluster(disk, readers=readers, config=CONFIG)) as cluster:
         start_and_fill(cluster)

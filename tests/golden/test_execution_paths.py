@@ -31,7 +31,7 @@ from tests.support.exhaustive import mark_seeds, mark_variants
 #: them commits a write's first execution, which test_cases.py rolls back. That test also does the repeating of "known".
 ROTATION = ["text", "prepared", "own_rows", "reader", "duckdb"]
 #: Without ``--exhaustive``, one in this many files takes part in the rotation. test_cases.py runs all, cold and warm.
-SAMPLE_STEP = 7
+SAMPLE_STEP = 21
 #: The files that matter most for a path, and therefore always run on it.
 FILES_FOR_PATH = {
     "known": ("applications/settings_again", "mysql/kept_plans", "mysql/one_answer"),

@@ -12,6 +12,7 @@ from tests.support.chaos.images import ImageEvents
 pytestmark = [pytest.mark.cluster, pytest.mark.fault]
 
 
+@pytest.mark.exhaustive  # tests/faults returns copies and volumes to older images by default, on one machine
 def test_a_machine_with_discarded_commits_reports_them_and_serves_the_other_history(tmp_path):
     with ExitStack() as stack:
         machines = testbed.Testbed(stack, tmp_path, 3, None, 120, has_own_disks=False)

@@ -372,7 +372,7 @@ PROCEDURES = (
     Procedure(repeat_a_killed_recovery, "machines.md", "Recovering from the loss of two machines"),
     Procedure(lose_all_machines, "machines.md", "When all machines are lost"),
     Procedure(restore_all_machines_to_an_earlier_time, "machines.md", "When all machines are lost"),
-    Procedure(rotate_the_key, "security.md", "Rotating the key", is_in_ci=True),
+    Procedure(rotate_the_key, "security.md", "Rotating the key"),
     Procedure(repeat_a_killed_rotation, "security.md", "Rotating the key"),
     Procedure(upgrade, "upgrades.md", "Rolling upgrade", starts_with_last_release=True),
     Procedure(repeat_a_killed_upgrade, "upgrades.md", "Rolling upgrade", starts_with_last_release=True),

@@ -455,6 +455,7 @@ def test_text_that_would_change_stops_the_copy(pair: Pair, column: str, value: s
     assert "shop.t: the cluster can't store a value as it is: column odd" in pair.migrate(pair.url, code=1)
 
 
+@pytest.mark.exhaustive  # `VALUES` has single-byte, multi-byte and wide character sets by default
 def test_every_character_set_keeps_its_bytes(pair: Pair) -> None:
     pair.create("; ".join(list_table_statements()))
     pair.migrate(pair.url)

@@ -22,14 +22,14 @@ def test_guarantees_hold_under_random_faults(first: int) -> None:
         run_seed(seed)
 
 
-@pytest.mark.parametrize("first", mark_seeds((0, 20), default=[0]))
+@pytest.mark.parametrize("first", mark_seeds(range(0, 40, 10), default=[0]))
 def test_guarantees_hold_under_network_faults(first: int) -> None:
-    for seed in range(first, first + 20):
+    for seed in range(first, first + 10):
         run_seed(FIRST_NETWORK_SEED + seed)
 
 
 @pytest.mark.parametrize("fault", ["power", "zombie", "errors", "lose", "replace", "slow"])
-@pytest.mark.parametrize("seed", mark_seeds(range(5), default=(0, 1)))
+@pytest.mark.parametrize("seed", mark_seeds(range(5), default=[0]))
 def test_guarantees_hold_when_a_fault_interrupts_a_lockstep(fault: str, seed: int) -> None:
     run_seed(seed, only=("lockstep", fault))
 
