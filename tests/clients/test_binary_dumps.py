@@ -17,6 +17,7 @@ import pytest
 from aurora_mysql.catalog.collations.charsets import CHARSETS
 from tests.support.charset_codes import list_table_statements, list_values
 from tests.support.cluster import PASSWORD, ROOT, Cluster
+from tests.support.exhaustive import mark_variants
 from tests.support.local_server import query
 from tests.support.mysql_server import MISSING, MySqlServer, find_programs, temporary_mysql
 
@@ -112,7 +113,7 @@ def test_every_character_set_keeps_its_bytes(mysql: Server, cluster: Cluster, co
 
 
 @pytest.mark.parametrize("copy", [copy_with_mydumper, copy_with_mysqldump])
-@pytest.mark.parametrize("charset", UNSTORABLE)
+@pytest.mark.parametrize("charset", mark_variants(UNSTORABLE, default=["cp932"]))
 def test_a_load_fails_for_a_code_that_would_change(
     mysql: Server, cluster: Cluster, copy: Any, charset: str, tmp_path: Path
 ) -> None:

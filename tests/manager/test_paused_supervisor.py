@@ -17,6 +17,7 @@ from tests.support.manager import ManagerProcess, query
 pytestmark = [pytest.mark.cluster, pytest.mark.fault]
 
 
+@pytest.mark.exhaustive  # tests/unit/manager/test_slow_supervisor.py has a silent supervisor by default
 def test_an_instance_that_waits_for_a_paused_supervisor_says_so(tmp_path):
     def list_reasons():
         found = rds.describe_db_instances(DBInstanceIdentifier="late")["DBInstances"][0]

@@ -18,7 +18,9 @@ from tests.support.preloaded.plugin import preload
 WEEK_S = 7 * 86_400
 
 
-def test_a_fast_clock_costs_no_row_and_no_automated_snapshot(tmp_path, monkeypatch):
+# By default, tests/cluster/test_wrong_clocks.py restores a cluster after such a jump.
+@pytest.mark.parametrize("restores", [False, pytest.param(True, marks=pytest.mark.exhaustive)])
+def test_a_fast_clock_costs_no_row_and_no_automated_snapshot(tmp_path, monkeypatch, restores):
     clock, live = WallClock(tmp_path / "clock"), {"DBClusterIdentifier": "live"}
     for name, value in clock.environment.items():
         monkeypatch.setenv(name, value)
@@ -50,9 +52,13 @@ def test_a_fast_clock_costs_no_row_and_no_automated_snapshot(tmp_path, monkeypat
         with pytest.raises(ClientError, match=r"InvalidRestoreFault.*the log can't place.*LSN \d+") as refusal:
             restore(**source, DBClusterIdentifier="no", RestoreToTime=during)
         offered = re.search(r"such as \S+Z or (\S+Z)", str(refusal.value))[1]
-        restore(**source, DBClusterIdentifier="near", RestoreToTime=datetime.fromisoformat(offered))
         with pytest.raises(ClientError, match=r"InvalidParameterValue.*the log can't place.*LSN \d+"):
             rds.backtrack_db_cluster(**live, BacktrackTo=during)
+        if not restores:
+            manager.assert_clean_log()
+            return
+
+        restore(**source, DBClusterIdentifier="near", RestoreToTime=datetime.fromisoformat(offered))
         restore(**source, DBClusterIdentifier="latest", UseLatestRestorableTime=True)
         rds.create_db_cluster_snapshot(**live, DBClusterSnapshotIdentifier="one")
         query(cluster, "INSERT INTO shop.item VALUES (3)")

@@ -19,7 +19,7 @@ from tests.support.extremes.values import COLUMNS
 
 
 @pytest.mark.parametrize(
-    ("seed", "duckdb_step"), mark_variants([(1, 4), *((seed, 1) for seed in range(1, 6))], default=[(1, 4)])
+    ("seed", "duckdb_step"), mark_variants([(1, 8), *((seed, 1) for seed in range(1, 6))], default=[(1, 8)])
 )
 def test_extreme_values_give_a_result_or_a_mysql_error(tmp_path, seed, duckdb_step):
     with closing(Tester(tmp_path, seed)) as tester:
