@@ -116,7 +116,10 @@ mod tests {
     /// The device may answer at once, so any of these reads may also succeed.
     #[test]
     fn a_read_that_must_not_wait_gives_all_its_bytes_or_none() {
-        let (file, content) = (tempfile::tempfile().unwrap(), Vec::from_iter((0..1 << 18).map(|at| (at % 251) as u8)));
+        let path = std::env::temp_dir().join(format!("aurora-disk-test-{}", std::process::id()));
+        let file = File::options().read(true).write(true).create(true).truncate(true).open(&path).unwrap();
+        std::fs::remove_file(path).unwrap();
+        let content = Vec::from_iter((0..1 << 18).map(|at| (at % 251) as u8));
         file.write(0, &content).and_then(|()| file.sync()).unwrap();
         [Advice::Random, Advice::DontNeed].into_iter().for_each(|advice| file.advise(0, 0, advice));
         for (number, expected) in content.chunks(10_000).enumerate() {
