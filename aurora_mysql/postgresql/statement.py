@@ -296,6 +296,9 @@ class Transaction(Protocol):
 
     def is_deferred(self, child: Table, key: ForeignKey) -> bool: ...
 
+    def record_update(self, table: Table) -> None:
+        """Note that a statement may update rows whose foreign keys have yet to be checked."""
+
     def record_reads(self, needs: Needs) -> None:
         """Note the tables that a statement reads, if the transaction is SERIALIZABLE."""
 

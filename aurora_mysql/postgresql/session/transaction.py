@@ -97,6 +97,8 @@ class SessionTransaction:
         #: Those that a check has found resolved, by their numbers. They keep their places, because a rollback to a
         #: savepoint or in a block of code can bring them back.
         self.checked_keys: dict[int, PostponedKey] = {}
+        #: By the id of a table, the number of the last violation before its last UPDATE.
+        self._updated_children: dict[int, int] = {}
         #: The choices of SET CONSTRAINTS, by the name of a foreign key or None for all. It is replaced, never changed.
         self.deferrals: Mapping[object, bool] = {}
         ctx.survives_deadlocks = True
@@ -213,6 +215,14 @@ class SessionTransaction:
     def list_pending_keys(self) -> list[PostponedKey]:
         return [violation for violation in self.postponed_keys if violation.number not in self.checked_keys]
 
+    def record_update(self, table: Table) -> None:
+        if self.postponed_keys:
+            self._updated_children[table.id] = self.postponed_keys[-1].number
+
+    def _may_be_updated(self, violation: PostponedKey) -> bool:
+        """PostgreSQL checks an updated child only for its last update, so such a violation waits for all triggers."""
+        return violation.is_orphan and violation.number <= self._updated_children.get(violation.child.id, -1)
+
     def defers(self, trigger: DeferredTrigger) -> bool:
         return self.deferrals.get(trigger.name, self.deferrals.get(None, trigger.is_initially_deferred))
 
@@ -224,7 +234,9 @@ class SessionTransaction:
         is_commit, pending = due_keys is None, OrderedDict[int, PostponedKey]()
 
         async def check_pending(violations: Sequence[PostponedKey]) -> None:
-            if checked := [one for one in violations if pending.pop(one.number, None)]:
+            if checked := [
+                one for one in violations if pending.pop(one.number, None) and not self._may_be_updated(one)
+            ]:
                 await check_keys(checked)
                 self.checked_keys.update((one.number, one) for one in checked)
 
@@ -469,6 +481,7 @@ class SessionTransaction:
         self.savepoints.clear()
         self.postponed_keys.clear()
         self.checked_keys.clear()
+        self._updated_children.clear()
         self.deferred_triggers.clear()
         self._reads = self._recorded = None
         self._hidden_rows, self.truncated_tables = HiddenRows(), frozenset()

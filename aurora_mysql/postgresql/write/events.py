@@ -44,11 +44,13 @@ class Event:
     table: Table
     triggers: Sequence[Trigger] = ()
     keys: KeyPlan | None = None
+    is_update: bool = False
 
     @classmethod
     def describe(cls, table: Table, name: str, keys: KeyPlan | None = None, assigned: Collection[str] = ()) -> Event:
         assigned = {*assigned, *_list_recomputed(table, assigned)} if name == "UPDATE" else ()
-        return cls(table, [trigger for trigger in list_triggers(table, name) if trigger.applies_to(assigned)], keys)
+        triggers = [trigger for trigger in list_triggers(table, name) if trigger.applies_to(assigned)]
+        return cls(table, triggers, keys, is_update=name == "UPDATE")
 
     def select(self, timing: str, *, is_row: bool) -> list[Trigger]:
         return [trigger for trigger in self.triggers if trigger.timing == timing and trigger.is_row == is_row]
@@ -109,6 +111,8 @@ class EventRun:
         session = self._session
         if self.event.table.postgresql.query and not session.write_context.is_refresh:
             raise PgError("42809", f'cannot change materialized view "{self.event.table.name}"')
+        if self.event.is_update:
+            session.transaction.record_update(self.event.table)
         for trigger in self.event.select("BEFORE", is_row=False):
             if trigger.name not in self._group.begun:
                 self._group.begun.add(trigger.name)

@@ -100,9 +100,9 @@ def waits_for_duplicate(own: Event, other: Event) -> bool:
 def fires_triggers_first(script: Script, own: Event, other: Event) -> bool:
     """Return whether both fail, the endpoint in a deferred trigger and PostgreSQL in a deferred key's earlier check."""
     has_guard = any(re.match(r"CREATE CONSTRAINT TRIGGER .* guard_", sql) for sql in script.schema)
-    # A key that held when its child was written is checked only in the place of the parent's later change.
-    removes_parent = any(re.search("DELETE|SET id", step.sql) for step in script.steps[: own.at + 1])
-    return has_guard and removes_parent and (own[:2], other.status) == ((other.at, "P0001"), "23503")
+    # The check comes later here if the key held when its child was written, or if the child's table was updated since.
+    changes_rows = any(re.search("DELETE|UPDATE", step.sql) for step in script.steps[: own.at + 1])
+    return has_guard and changes_rows and (own[:2], other.status) == ((other.at, "P0001"), "23503")
 
 
 def may_skip_table_lock(script: Script, before: list[Event], at: int) -> bool:
