@@ -55,8 +55,10 @@ def has_stronger_lock(script: Script, before: list[Event], at: int) -> bool:
     """Return whether the step `at`, which follows the events `before`, may meet such a lock."""
     text = "\n".join(script.steps[number].sql for number in (*(event.at for event in before), at))
     # A statement that has waited for a row keeps the lock on its key even if the row is then gone.
+    # That lock also covers a new row with the key, which the step or an earlier one may have added.
     has_waited = any(event.status == WAITS for event in before)
-    if has_waited and re.search("DELETE|SET id", text) and re.search("INSERT|SET id", script.steps[at].sql):
+    adds_key = re.search("INSERT|SET id", script.steps[at].sql) or re.search(r"(?s)DELETE.*\n.*(INSERT|SET id)", text)
+    if has_waited and re.search("DELETE|SET id", text) and adds_key:
         return True
     # An assignment to a key locks the row as a change of the key would, even if the value stays.
     if re.search(r"SET id = id WHERE|SET u = \d", text):
