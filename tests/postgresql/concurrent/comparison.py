@@ -15,6 +15,7 @@ from tests.postgresql.concurrent.known import (
     has_stronger_lock,
     ignores_wait_policy,
     may_skip_table_lock,
+    mistakes_lock_for_key_change,
     waits_for_duplicate,
 )
 from tests.postgresql.concurrent.script import SESSIONS, Script, Step
@@ -131,6 +132,8 @@ def _judge(script: Script, own: Event, other: Event, ours: list[Event], theirs: 
     if other == Event(own.at, WAITS) and ignores_wait_policy(script, before, own):
         return Verdict.KNOWN_LOCK
     if other == Event(own.at, WAITS) and finds_duplicate_at_once(script, before, own, theirs):
+        return Verdict.KNOWN_LOCK
+    if mistakes_lock_for_key_change(script, before, own, other):
         return Verdict.KNOWN_LOCK
     if fires_triggers_first(script, own, other):
         return Verdict.CHECK_ORDER
