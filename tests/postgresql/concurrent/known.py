@@ -101,15 +101,13 @@ def waits_for_duplicate(own: Event, other: Event) -> bool:
 
 def mistakes_lock_for_key_change(script: Script, before: list[Event], own: Event, other: Event) -> bool:
     """Return whether PostgreSQL fails a key's lock only because the other session updated the row under FOR UPDATE."""
+    if other[:2] != (own.at, "40001"):
+        return False
     step = script.steps[own.at]
     text = "\n".join(one.sql for one in (script.steps[event.at] for event in before) if one.session != step.session)
     locks_key = re.search(r"\(id, p|SET p|KEY SHARE|^COMMIT|^SET CONSTRAINTS", step.sql)
     has_locked_update = re.search("FOR UPDATE|take_", text) and re.search(r"UPDATE \w+ (t )?SET|take_", text)
-    return (
-        other[:2] == (own.at, "40001")
-        and bool(locks_key and has_locked_update)
-        and not re.search("DELETE|SET id", text)
-    )
+    return bool(locks_key and has_locked_update) and not re.search("DELETE|SET id", text)
 
 
 def fires_triggers_first(script: Script, own: Event, other: Event) -> bool:
