@@ -107,7 +107,7 @@ def create_from_checkpoint(
         base = reencode(base, source, store.chunks, progress)
     elif bucket is None:
         missing = _share_chunks(store, source, names, progress, may_defer=is_large) if share else names
-        _copy_chunks(store, source, missing, progress)
+        base = _copy_state(store, source, base, missing, progress)
         shared = share and not missing
     if redo_chunks is not None:
         stored: list[str] = []
@@ -149,6 +149,20 @@ def _share_chunks(
 def _copy_chunks(store: CheckpointStore, source: ChunkStore, names: list[str], progress: Callable[[int], None]) -> None:
     for _ in store.chunks.copy_all(source, names):
         progress(1)
+
+
+def _copy_state(
+    store: CheckpointStore, source: ChunkStore, state: Checkpoint, names: list[str], progress: Callable[[int], None]
+) -> Checkpoint:
+    """Copy these chunks of `state`. Return it without its runs if one of theirs fails, since they can be rebuilt."""
+    optional = set(state.run_chunks).difference(state.redo)
+    _copy_chunks(store, source, [name for name in names if name not in optional], progress)
+    try:
+        _copy_chunks(store, source, [name for name in names if name in optional], progress)
+    except StorageError as error:
+        log.warning("the new cluster will build its row store, because that of the backup can't be copied: %s", error)
+        return state.omit_runs()
+    return state
 
 
 def _try_use_bucket(store: CheckpointStore, bucket: CheckpointStore, state: Checkpoint, snapshot_name: str) -> bool:

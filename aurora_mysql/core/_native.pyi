@@ -94,6 +94,9 @@ MAX_SORT_KEY_BYTES: int
 class StoreError(Exception):
     """The store's file is full, damaged or unreadable. The whole store must be replaced."""
 
+class FetchError(Exception):
+    """A shared file of the store can't be reached now."""
+
 class UnstorableError(Exception):
     """The store can't hold one table's rows."""
 
@@ -892,6 +895,28 @@ class Session:
         """Return the session's state. A waiting command is undone, and returned as unread unless it has failed."""
 
 @final
+class RunFile:
+    """A file of a run, which stays in its store while this object exists. The methods block."""
+
+    #: The chunk store has the file, and this process has pinned it.
+    is_shared: bool
+
+    @property
+    def name(self) -> str: ...
+    @property
+    def size_bytes(self) -> int: ...
+    @property
+    def parts(self) -> int: ...
+    @property
+    def is_local(self) -> bool: ...
+    def verify(self) -> None:
+        """Raise StoreError if a block of a local file is damaged."""
+    def read_part(self, number: int) -> bytes: ...
+    def evict(self) -> None:
+        """Free the file's pages. Its indexes and the blocks that are in use move to the disk cache."""
+    def download(self, threads: int) -> None: ...
+
+@final
 class PageCache:
     """Stands in for the kernel's cache of a store's file, so that a test decides which reads wait."""
 
@@ -916,12 +941,32 @@ class Store:
     #: The runs that merges will take up, unless further writes follow.
     unmerged_runs: int
     merge_steps: int
-    #: The store has given up its saved state for lack of space, and has not been saved since.
-    is_erased: bool
+    #: The blocks that came from shared files, the requests for those files, and their bytes.
+    fetch_counts: tuple[int, int, int]
+    #: Some files are not local, or the disk cache still has blocks.
+    uses_objects: bool
 
     def __init__(
         self, file: IO[bytes], secret: bytes, cache_bytes: int, limit_bytes: int, page_cache: PageCache | None = None
     ) -> None: ...
+    def set_objects(self, read: Callable[[str, int, int, int, bool], bytes]) -> None:
+        """Set the reader of shared files. It takes a name, a part, an offset, a size, and whether to check the part.
+
+        It raises StoreError if the part is lost, and any other error if a later attempt may succeed.
+        """
+    def stop_fetching(self) -> None:
+        """Make all further fetches raise FetchError, also those that background work is repeating."""
+    def export(self, tables: Sequence[tuple[Table, bytes]]) -> tuple[bytes, list[RunFile]] | None:
+        """Return the root and the files of tables with their notes, unless one has got a new definition."""
+    def open_shared(self, root: bytes) -> tuple[tuple[Lsn, int], list[SavedTable]]:
+        """Return the position and the tables of an export."""
+    def list_files(self) -> list[RunFile]: ...
+    def set_overflow(self, is_overflowing: bool, merges_remote_files: bool) -> None:
+        """Say whether the caller evicts files to make room, and whether merges may read those that are not local."""
+    def maintain_cache(self, is_needed: bool) -> bool:
+        """Write, index or empty some of the disk cache. Return True if more work is left."""
+    def note_change(self) -> None:
+        """Make the next save due although no commit has come."""
     def read_saved(self) -> tuple[str, list[SavedTable]]:
         """Return the volume and the tables of the last save."""
     def open_table(self, saved: SavedTable, schema: _Schema) -> Table: ...
@@ -1009,7 +1054,12 @@ class Records:
 @final
 class MissedPages:
     def fetch(self) -> None:
-        """Wait until the kernel has cached the pages."""
+        """Wait until the pages are in memory. If that fails, the repeated read raises the error."""
+    @property
+    def is_remote(self) -> bool:
+        """True if the pages belong to a shared file that is not on the disk."""
+    def start_fetch(self, on_fetched: Callable[[], object]) -> bool:
+        """Have a thread of the core call `fetch` and then `on_fetched`. Return False if too many fetches wait."""
 
 def call_without_waiting(read: Callable[[], _Result]) -> _Result | MissedPages:
     """Call `read`, whose reads of the store raise BlockingIOError instead of waiting for the disk."""

@@ -49,6 +49,8 @@ class Format(StrEnum):
     POSTGRESQL_VERSIONS = "postgresql_versions", "0.7.0"
     #: Privileges on PostgreSQL's routines, and grants that belong to their tables.
     POSTGRESQL_GRANTS = "postgresql_grants", "0.7.0"
+    #: Checkpoints with the runs of the row store.
+    SHARED_RUNS = "shared_runs", "0.7.0"
 
 
 #: The names of the formats that this process can read.

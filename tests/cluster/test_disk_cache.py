@@ -50,13 +50,12 @@ def test_data_beyond_the_limit_survives_a_failover_and_is_cloned_before_it_is_co
         file_bytes = (cluster.data_dir / "instances" / cluster.writer() / "materialisation.duckdb").stat().st_size
         assert file_bytes > LIMIT_BYTES and count_disk_bytes(cluster) <= LIMIT_BYTES + (1 << 20)
 
-        def is_reported():
+        def is_served():
             assert cluster.query(f"SELECT n FROM d.t WHERE id = {KEY.format(2)}") == [(0,)]  # this asks for a load
-            return any(one["unfit_tables"] for one in cluster.status()["instances"])
+            return cluster.query("SHOW GLOBAL STATUS LIKE 'Aurora_row_store_file_bytes'")[0][1] != "0"
 
-        wait_for(is_reported, 60, "the table to be reported")
-        status = cluster.cli("status").stdout
-        assert "d.t doesn't fit in the row store of instance-" in status and "increase disk_cache_bytes" in status
+        wait_for(is_served, 60, "the table's load")
+        assert not any(one["unfit_tables"] for one in cluster.status()["instances"])
 
         done = cluster.cli("clone", str(clone.data_dir))
         assert "needs access to it until then" in done.stdout, done.stderr

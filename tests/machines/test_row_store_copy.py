@@ -9,7 +9,7 @@ from contextlib import closing
 import pytest
 
 from aurora_mysql.engine.rowstore.load_policy import LARGE_TABLE_ROWS
-from tests.support.cluster import wait_for
+from tests.support.cluster import ask_process, wait_for
 from tests.support.machines.fleet import Fleet
 
 pytestmark = [pytest.mark.cluster, pytest.mark.fault]
@@ -33,9 +33,10 @@ def test_a_new_machine_copies_the_row_store(tmp_path):
             return sum(one["is_warm"] for one in (fleet[1].status() or {}).get("instances", ()))
 
         wait_for(lambda: list(tmp_path.rglob("row-store")) and count_warm(), 60, "the writer's row store")
+        ask_process(fleet[1].data_dir, fleet[1].status()["writer"], "checkpoint", 60)
         fleet.join(2)
         wait_for(lambda: count_warm() == 2, 60, "the reader")
-        assert "copied the row store of" in fleet[2].logs() and "is discarded" not in fleet.logs()
+        assert "opened the row store of the checkpoint" in fleet[2].logs() and "is discarded" not in fleet.logs()
         assert fleet.query(2, "SELECT s, @@innodb_read_only FROM d.t WHERE id = 77777", "reader") == [("secret", 1)]
         assert [b"secret" in path.read_bytes() for path in tmp_path.rglob("row-store")] == [False, False]
 

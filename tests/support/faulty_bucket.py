@@ -48,6 +48,12 @@ class FaultyBucket(ObjectStore):
         self.downloaded_bytes += len(data or b"")
         return data
 
+    def read_range(self, name: str, offset: int, size_bytes: int) -> bytes | None:
+        data = self._request("GET", name, lambda: self.objects.get(name))
+        data = None if data is None else data[offset : offset + size_bytes]
+        self.downloaded_bytes += len(data or b"")
+        return data
+
     def has(self, name: str) -> bool:
         return self._request("HEAD", name, lambda: name in self.objects)
 

@@ -43,10 +43,11 @@ class Restartable:
 
     def __init__(self, path: Path, **options: Any) -> None:
         self.path, self.volume, self.loads = path, KeepingVolume(), list[str]()
+        self.checkpoints = None
         self.options = replace(EngineOptions(memory_limit_bytes=256 << 20, duckdb_threads=1), **options)
 
     async def start(self) -> None:
-        redo = RedoSource(self.volume.id, self.volume.read)
+        redo = RedoSource(self.volume.id, self.volume.read, self.checkpoints)
         engine = self.engine = await Engine.open(
             self.path, instance_id="one", options=self.options, bootstrap=bootstrap, redo=redo
         )

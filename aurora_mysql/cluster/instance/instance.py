@@ -18,7 +18,6 @@ from aurora_mysql.cluster.instance.damaged_file import DamageWatch
 from aurora_mysql.cluster.instance.engine_options import build_engine_options
 from aurora_mysql.cluster.instance.handlers import InstanceRequests
 from aurora_mysql.cluster.instance.iam_logins import watch_iam_settings
-from aurora_mysql.cluster.instance.inheritance import delete_when_saved, prepend_source, take_inherited
 from aurora_mysql.cluster.instance.load_recording import LoadRecording
 from aurora_mysql.cluster.instance.log_settings import build_export_options, build_log_options, build_log_variables
 from aurora_mysql.cluster.instance.metrics import InstanceMetrics
@@ -62,7 +61,6 @@ from aurora_mysql.util.lsn import FIRST_LSN, ZERO_LSN, Lsn
 from aurora_mysql.util.system_cpus import count_cpus
 from aurora_mysql.util.threads import ThreadPool
 from replicas.bootstrap import open_engine
-from replicas.build_lock import BuildLock
 from replicas.checked_file import CheckedFile
 from replicas.checkpointer import Checkpointer
 from replicas.receiver import Receiver
@@ -91,7 +89,6 @@ class Instance:
         self._read_server: ReadServer | None = None
         self._load_recording: LoadRecording | None = None
         self._plan_warm_up: PlanWarmUp | None = None
-        self._inheriting: asyncio.Task[None] | None = None
         self._stopping = asyncio.Event()
         self._role_lock = asyncio.Lock()
         role = self._role = WriterRole()
@@ -193,9 +190,6 @@ class Instance:
         first_lsn, known_vdl = await asyncio.to_thread(_read_log_range, reader)
         vdl = known_vdl or ZERO_LSN
         own_dir = context.directory.instance(context.spec.id)
-        build_lock = BuildLock(context.directory.run / "row-store-build.lock")
-        redo = RedoSource(context.state.cluster_id, reader.read, has_peers=True)
-        inherited = await asyncio.to_thread(take_inherited, context.directory.root, own_dir, context.root, build_lock)
         engine = await open_engine(
             own_dir,
             instance_id=context.spec.id,
@@ -204,21 +198,19 @@ class Instance:
             checkpoints=context.checkpoints,
             first_lsn=first_lsn,
             hydrate_above_bytes=config.hydrate_above_bytes,
-            redo=redo if inherited is None else prepend_source(redo, inherited),
+            redo=RedoSource(context.state.cluster_id, reader.read, context.checkpoints),
             vdl=known_vdl,
             read_archive=lambda lsn: context.read_redo(lsn, vdl),
         )
         engine.on_failure = context.on_engine_failure
         if engine.failure is not None:
             context.on_engine_failure(engine.failure)
-        context.warm_up = WarmUp(engine, context.directory.token(), config.warm_timeout_s, build_lock)
-        if inherited is not None:
-            self._inheriting = asyncio.create_task(delete_when_saved(engine.row_store, own_dir), name="inheritance")
+        context.warm_up = WarmUp(engine, context.read_redo, config.warm_timeout_s)
         context.started_engine = engine
         context.warm_up.start(self._routing.peers)
         assert isinstance(engine.column_store.file, CheckedFile)
         self._damage_watch = DamageWatch(engine.column_store.file, context.verify_repair, context.on_engine_failure)
-        context.checkpointer = Checkpointer(engine, context.checkpoints)
+        context.checkpointer = Checkpointer(engine, context.checkpoints, context.read_redo)
         context.receiver = Receiver(
             engine,
             reader,
@@ -284,15 +276,13 @@ class Instance:
         for service in (context.checkpointer, self._damage_watch):
             if service is not None:
                 service.stop()
-        if self._inheriting is not None:
-            self._inheriting.cancel()
         if self._plan_warm_up is not None:
             await self._plan_warm_up.stop()
         async with self._role_lock:
             if context.started_server is not None:
                 await context.started_server.drain(context.config.drain_timeout_s)
                 await context.started_server.stop(1.0)
-            await self._routing.stop_copies()
+            await self._routing.stop_warm_up()
             if context.receiver is not None:
                 await context.receiver.stop()
             if self._read_server is not None:

@@ -2,7 +2,7 @@
 
 A gateway proxies the clients of another machine's endpoints, and routers and forwarding readers open links. Each
 connection begins with a JSON header line that has the cluster's token and identifies the client. Other instances ask
-for the row store and for the list of shapes in the same way.
+for the list of shapes in the same way.
 """
 
 from __future__ import annotations
@@ -22,8 +22,6 @@ from aurora_mysql.session.mysql.server import BACKLOG, SqlServer
 from aurora_mysql.session.routing import link_protocol
 from aurora_mysql.session.routing.link_connection import LinkConnection
 from aurora_mysql.session.routing.read_policy import ReadPolicy
-from replicas.local_store_copy import LINK
-from replicas.store_transfer import StoreSender
 
 log = logging.getLogger(__name__)
 
@@ -37,12 +35,11 @@ async def listen_for_proxied(
     endpoints: Endpoints,
     policy: ReadPolicy,
     postgresql: PostgresqlEndpoint | None = None,
-    sender: StoreSender | None = None,
     shapes: ShapeExchange | None = None,
 ) -> asyncio.Server:
     """Listen for proxied clients on a free loopback port."""
     return await server.loop.create_server(
-        lambda: _HeaderProtocol(server, endpoints, policy, postgresql, sender, shapes), "127.0.0.1", 0, backlog=BACKLOG
+        lambda: _HeaderProtocol(server, endpoints, policy, postgresql, shapes), "127.0.0.1", 0, backlog=BACKLOG
     )
 
 
@@ -55,12 +52,11 @@ class _HeaderProtocol(asyncio.Protocol):
         endpoints: Endpoints,
         policy: ReadPolicy,
         postgresql: PostgresqlEndpoint | None,
-        sender: StoreSender | None,
         shapes: ShapeExchange | None,
     ) -> None:
         self._server, self._endpoints, self._policy = server, endpoints, policy
         self._token = server.settings.cluster_token.encode()
-        self._postgresql, self._sender = postgresql, sender
+        self._postgresql = postgresql
         self._shapes = shapes
         self._line = b""
 
@@ -78,9 +74,6 @@ class _HeaderProtocol(asyncio.Protocol):
             header = json.loads(line[:_MAX_HEADER_BYTES])
             if not hmac.compare_digest(str(header["token"]).encode(), self._token):
                 raise ValueError("wrong cluster token")
-            if header.get("link") == LINK and self._sender is not None:
-                self._sender.accept(self._transport, header)
-                return
             if header.get("link") == SHAPES_LINK and self._shapes is not None:
                 self._shapes.accept(self._transport, header)
                 return

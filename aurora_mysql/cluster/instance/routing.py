@@ -19,7 +19,7 @@ from aurora_mysql.session.mysql.connection import Connection
 from aurora_mysql.session.routing.forwarder import STATUS_VARIABLES, Forwarder
 from aurora_mysql.session.routing.read_policy import ReadPolicy
 from aurora_mysql.session.routing.routes import Target
-from replicas.store_transfer import Peer, StoreSender
+from replicas.peer import Peer
 
 
 class InstanceRouting:
@@ -29,7 +29,6 @@ class InstanceRouting:
         self._instance = instance
         self._listener: asyncio.Server | None = None
         self._writer: Target | None = None
-        self._sender: StoreSender | None = None
         self._endpoints: dict[str, tuple[str, int]] = {}
         self.peers: list[Peer] = []
         self.port = 0
@@ -49,8 +48,7 @@ class InstanceRouting:
 
         server.create_forwarder = create_forwarder
         instance.managed.watch(IDENTITY, lambda _: self._update_endpoints())
-        self._sender = StoreSender(instance.engine.row_store)
-        self._listener = await listen_for_proxied(server, self._endpoints, policy, postgresql, self._sender, shapes)
+        self._listener = await listen_for_proxied(server, self._endpoints, policy, postgresql, shapes)
         self.port = self._listener.sockets[0].getsockname()[1]
 
     def _update_endpoints(self) -> None:
@@ -58,11 +56,9 @@ class InstanceRouting:
         self._endpoints["writer"] = connect_address(config.host), state.port
         self._endpoints["reader"] = connect_address(config.reader_host), state.reader_port
 
-    async def stop_copies(self) -> None:
-        """End the transfers of row stores to and from this instance."""
-        for side in (self._sender, self._instance.warm_up):
-            if side is not None:
-                await side.stop()
+    async def stop_warm_up(self) -> None:
+        if self._instance.warm_up is not None:
+            await self._instance.warm_up.stop()
 
     def set_peers(self, peers: Sequence[PeerAddress]) -> None:
         """Apply the `peers` of the supervisor's assignment."""

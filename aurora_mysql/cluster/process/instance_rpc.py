@@ -20,7 +20,7 @@ SqlValue = int | float | str | None
 
 
 class PeerAddress(TypedDict):
-    """An instance that serves clients; see `Peer` in replicas/store_transfer.py."""
+    """An instance that serves clients; see `Peer` in replicas/peer.py."""
 
     id: str
     port: int

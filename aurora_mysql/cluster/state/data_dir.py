@@ -5,7 +5,6 @@
     admin-password    the administrator's initial password, 0600; encrypted in an encrypted cluster
     run/              supervisor.json, <instance>.json, config.json, the supervisor's lock; token, 0600
     instances/<id>/   an instance's DuckDB file, which can be rebuilt
-    inherited/        the row store of a clone's source, until an instance takes it (inherited_store.py)
     volume/az-*/      the data: redo copies and checkpoint chunks
     machine/          the roster of a multi-machine cluster (network/node_directory.py)
     manager/          the manager's state and clusters (manager_dir.py)

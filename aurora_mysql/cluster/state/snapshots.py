@@ -14,7 +14,7 @@ from pathlib import Path
 from aurora_mysql.backup.export import export_snapshot, finish_export, open_export
 from aurora_mysql.backup.history import BackupHistory, RestorePoint
 from aurora_mysql.backup.new_cluster import CreatedCluster, create_from_checkpoint, filling_directory
-from aurora_mysql.backup.times import Position, Target
+from aurora_mysql.backup.times import Target
 from aurora_mysql.cluster.state.cluster_key import (
     NewClusterKey,
     key_for_new_cluster,
@@ -34,7 +34,6 @@ from aurora_mysql.cluster.state.guards import (
     save_guards,
     write_guards,
 )
-from aurora_mysql.cluster.state.inherited_store import StoreSource, inheriting
 from aurora_mysql.cluster.state.restored_config import RESTORED_CONFIG
 from aurora_mysql.encryption.keyring import Keyring
 from aurora_mysql.encryption.root_key import RootKey
@@ -58,7 +57,6 @@ class SourceState:
     """This is a state from which a cluster can be created, with the key that decrypts it.
 
     `store` has the chunks, unless they are an export's. `point` adds the redo after `base`, unless that is a snapshot.
-    `row_store` is the cluster whose instances may have a row store for this state.
     """
 
     base: Checkpoint
@@ -67,7 +65,6 @@ class SourceState:
     root: RootKey | None
     store: CheckpointStore | None
     point: RestorePoint | None = None
-    row_store: StoreSource | None = None
 
     def read_formats(self) -> frozenset[str]:
         """Return the formats that the state may contain. Its redo can have newer ones than `base`."""
@@ -182,15 +179,13 @@ def open_point_in_time(directory: DataDir, history: BackupHistory, target: Targe
     """Pin and yield the state of the cluster in `directory` at `target`."""
     with history.at(target) as point:
         store = history.store
-        row_store = StoreSource(directory, history, point, None if isinstance(target, Position) else target)
-        yield SourceState(point.base, store.chunks, open_keyrings(directory), history.key, store, point, row_store)
+        yield SourceState(point.base, store.chunks, open_keyrings(directory), history.key, store, point)
 
 
 def create_cluster(source: SourceState, new: NewCluster, progress: OnProgress) -> CreatedCluster:
     """Create a cluster in an empty directory. The file that marks it complete, cluster.json, is written last."""
     directory, key, end = new.directory, _choose_key(source, new), source.point or source.base
-    row_store = None if key.reencrypt else source.row_store
-    with filling_directory(directory.root), inheriting(row_store, directory.root, lambda: progress(0)):
+    with filling_directory(directory.root):
         created = create_from_checkpoint(
             directory.root,
             source.chunks,

@@ -24,6 +24,7 @@ from aurora_mysql.redo.codec import CommitAssembler
 from aurora_mysql.redo.header import StoredRecord, find_first_lsn
 from aurora_mysql.redo.record import Commit
 from aurora_mysql.redo.spilled_changes import measure_change
+from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from aurora_mysql.util.lsn import Lsn
 
 #: The memory of the commits that wait for the catch-up, and that of a commit apart from its rows.
@@ -41,18 +42,12 @@ _BATCH_RECORDS, _BATCH_BYTES = 500, 4 << 20
 class RedoSource:
     """The volume that an engine follows. `read` blocks, and yields the existing records between two LSNs.
 
-    With `has_peers`, a store without a file loads large tables only after `Warming.allow_large_loads`. In a clone,
-    `source_volume_id` names the volume whose history `read` begins with, so that a store of that volume is accepted.
+    With `checkpoints`, the store shares its runs there, and loads large tables only after `Warming.allow_large_loads`.
     """
 
     volume_id: str
     read: Callable[[Lsn, Lsn], Iterator[StoredRecord]]
-    has_peers: bool = False
-    source_volume_id: str | None = None
-
-    @property
-    def volume_ids(self) -> tuple[str, ...]:
-        return (self.volume_id,) if self.source_volume_id is None else (self.volume_id, self.source_volume_id)
+    checkpoints: CheckpointStore | None = None
 
 
 @dataclass(slots=True)
@@ -74,7 +69,7 @@ class CatchUp:
     ) -> None:
         self._saved, self._redo, self._workers, self._first_live_lsn = saved, redo, workers, position[0] + 1
         self._file, self._failed_reads = file, 0
-        self._is_proved = (saved.lsn, saved.commit_time_us) in (position, file.requested_position)
+        self._is_proved = saved.is_shared or (saved.lsn, saved.commit_time_us) == position
         self._tables: dict[int, _Behind] = {}
         for one in saved.tables:
             copy = TableCopy(file, workers, saved.store, one.native, one.layout, one.rows)
@@ -222,7 +217,7 @@ class CatchUp:
             if found.spare_rows < 0 and not _must_stay(found):
                 found.copy.drop()
             else:
-                found.copy.add_change(commit.lsn, change, commit.lsn, rows)
+                found.copy.add_change(commit.lsn, change, min(commit.lsn, self._file.get_horizon_lsn()), rows)
 
     def _redefine(self, one: _Behind, commit: Commit) -> None:
         redefinition = None if one.copy.is_dropped else plan_redefinition(one.copy.last_layout, commit)

@@ -51,7 +51,7 @@ class TableLoader:
         self._unfit = unfit
         self._file, self._workers, self._column_store = file, workers, workers.column_store
         self._apply_queue, self._get_changed_lsn = apply_queue, get_changed_lsn
-        #: Cleared while a peer's file may bring the large tables.
+        #: Cleared while a checkpoint may bring the large tables.
         self.allows_large = asyncio.Event()
         self.allows_large.set()
 
@@ -176,7 +176,7 @@ class TableLoader:
             self._column_store.release(cursor)
 
     def _check_room(self, store: Store, table_bytes: int) -> None:
-        if table_bytes > self._file.update_limit(store):
+        if table_bytes > self._file.update_limit(store) and not self._file.may_overflow():
             raise _NoRoomError("the table doesn't fit")
 
     def _fetch(self, stored: TableRows) -> Generator[pa.RecordBatch, None, None]:

@@ -20,19 +20,21 @@ from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rowstore.catch_up import CatchUp, RedoSource
+from aurora_mysql.engine.rowstore.downloads import maintain_regularly
 from aurora_mysql.engine.rowstore.load_policy import Coverage, must_stay
 from aurora_mysql.engine.rowstore.loader import TableLoader
 from aurora_mysql.engine.rowstore.merger import merge_regularly
 from aurora_mysql.engine.rowstore.read_ahead import read_ahead_regularly
 from aurora_mysql.engine.rowstore.redefinition import plan_more_indexes, plan_redefinition
 from aurora_mysql.engine.rowstore.save_schedule import SAVE_INTERVAL_S, SaveSchedule
-from aurora_mysql.engine.rowstore.saved_state import Saver, open_saved_state
+from aurora_mysql.engine.rowstore.saved_state import Export, SavedState, Saver, open_saved_state, open_shared_state
+from aurora_mysql.engine.rowstore.shared_files import SharedFiles
 from aurora_mysql.engine.rowstore.store_file import StoreFile
 from aurora_mysql.engine.rowstore.table_changes import TableChanges
 from aurora_mysql.engine.rowstore.table_copy import TableCopy, count_rows, estimate_growth
 from aurora_mysql.engine.rowstore.table_rows import MAX_WAIT_S, TableRows
 from aurora_mysql.engine.rowstore.unfit_tables import UnfitTables
-from aurora_mysql.engine.rowstore.warming import Warming
+from aurora_mysql.engine.rowstore.warming import Activity, Warming, is_large
 from aurora_mysql.engine.rowstore.workers import Workers
 from aurora_mysql.engine.time_slice import wait_unless_killed
 from aurora_mysql.errors import StorageError
@@ -51,6 +53,7 @@ BULK_ROWS = 10_000
 _MAX_LARGE_WAIT_S = 30.0
 #: Unused tables are looked for this often.
 _EVICTION_INTERVAL_S = 60.0
+_EXPORT_POLL_S = 0.05
 
 
 class RowStore:
@@ -77,8 +80,11 @@ class RowStore:
     ) -> None:
         self._on_readable, self._take_native_hits = on_readable, take_native_hits
         self._keys_of, self._get_horizon_lsn = keys_of, get_horizon_lsn
-        self._redo, self._get_catalog = redo, get_catalog
-        self.file = StoreFile(directory, options, executor, get_horizon_lsn, self._replace_store, is_kept=bool(redo))
+        self.redo, self._get_catalog = redo, get_catalog
+        shared = None if redo is None or redo.checkpoints is None else SharedFiles(redo.checkpoints)
+        self.file = StoreFile(
+            directory, options, executor, get_horizon_lsn, self._replace_store, is_kept=bool(redo), shared=shared
+        )
         self._collector = collector
         self.file.position = collector.lsn, collector.commit_time_us
         self._workers = Workers(executor, column_store)
@@ -108,9 +114,9 @@ class RowStore:
         self._start_service(merge_regularly(self.file, self._workers, self.saver))
         self._start_service(read_ahead_regularly(self.file, self._workers))
         sizes = await self._workers.run(self._workers.column_store.table_rows)
-        if self._redo is not None:
+        if self.redo is not None:
             await self.unfit.restore(self.table)
-            await self._open_saved(self._redo)
+            await self._open_saved(self.redo)
         self._set_sizes(sizes)
         self._start_service(self.unfit.review_regularly())
         self.warming.update()
@@ -136,30 +142,59 @@ class RowStore:
             self.warming.watch(table.id)
 
     async def _open_saved(self, redo: RedoSource) -> None:
-        if redo.has_peers:
+        if self.file.shared is not None:
             self.warming.defer_large_loads()
+            self._start_service(maintain_regularly(self.file, self.file.shared))
         try:
-            self.file.incoming_path.unlink(missing_ok=True)
             if self.file.path.exists():
-                await self.replace_file(self.file.path)
+                saved = await self._workers.run(open_saved_state, self.file, self.file.path, redo.volume_id)
+                self.file.adopt(saved.store)
+                if saved.tables:
+                    self._start_catch_up(saved, redo, replaces=False)
+                else:
+                    self.file.discard()
         except (StoreError, OSError) as error:
             self.file.discard(error)
         self._start_service(self._save_regularly())
 
-    async def replace_file(self, path: Path) -> None:
-        """Continue with the saved state at `path`, and start its catch-up. Raises StoreError or OSError."""
-        assert self._redo is not None and self._catch_up is None
-        saved = await self._workers.run(open_saved_state, self.file, path, self._redo.volume_ids)
-        if not saved.tables:
-            path.unlink()
-            return
-        self.file.adopt(saved.store, path)
-        for stored in self._tables.values():
-            stored.unload()
+    async def open_shared(self, root: bytes, redo: RedoSource, *, replaces: bool) -> None:
+        """Continue with the tables of a checkpoint that the engine has passed, and wait until they have caught up.
+
+        They take the place of the store's own only with `replaces`. Raises StoreError, FetchError or StorageError.
+        """
+        await self.wait_until_caught_up()
+        while (store := self.file.store) is None:
+            await self._workers.run(self.file.create)
+        await self._workers.run(self.file.update_limit, store)
+        saved = await asyncio.to_thread(open_shared_state, store, root)
+        if store is self.file.store:
+            store.advance(*self.file.position)
+            self._start_catch_up(saved, redo, replaces=replaces)
+            await self.wait_until_caught_up()
+
+    async def export(self, timeout_s: float) -> Export | None:
+        """Export the large tables. Loads, catch-ups and schema changes may take up to `timeout_s` to finish first."""
+
+        def is_wanted(copy: TableCopy) -> bool:
+            return is_large(self._tables[copy.last_layout.table.id])
+
+        deadline_s = time.monotonic() + timeout_s
+        while any(map(is_large, self._tables.values())):
+            is_late = time.monotonic() >= deadline_s
+            if (self.warming.activity == Activity.READY and self.saver.can_save) or is_late:
+                export = await self.saver.try_export(is_wanted)
+                if export is not None or is_late or not any(map(is_wanted, self._list_used())):
+                    return export
+            await asyncio.sleep(_EXPORT_POLL_S)
+        return None
+
+    def _start_catch_up(self, saved: SavedState, redo: RedoSource, *, replaces: bool) -> None:
+        assert self._catch_up is None
         self._catch_up_awaited_s = None
-        catch_up = CatchUp(saved, self._redo, self.file.position, self.file, self._workers)
-        self._catch_up = catch_up, self._workers.start(self._run_catch_up(catch_up, saved.store))
-        self.warming.pause(catch_up.measure_share)
+        catch_up = CatchUp(saved, redo, self.file.position, self.file, self._workers)
+        self._catch_up = catch_up, self._workers.start(self._run_catch_up(catch_up, saved, replaces=replaces))
+        if not replaces:
+            self.warming.pause(catch_up.measure_share)
 
     async def wait_until_caught_up(self) -> None:
         """Wait until the catch-up of a saved state has succeeded or failed."""
@@ -174,12 +209,12 @@ class RowStore:
         self._services.append(asyncio.create_task(work, name="row-store"))
         self._services[-1].add_done_callback(report)
 
-    async def _run_catch_up(self, catch_up: CatchUp, store: Store) -> None:
+    async def _run_catch_up(self, catch_up: CatchUp, saved: SavedState, *, replaces: bool) -> None:
         began_s = time.monotonic()
         try:
             copies = await catch_up.run(lambda: self.changes.schema_lsn >= self._installed_schema_lsn)
             for copy in copies:
-                self._adopt(copy)
+                self._adopt(copy, saved.lsn, replaces=replaces)
             # A refresh collects, so every copy must have its owner first.
             for rows in list(self._tables.values()):
                 rows.refresh()
@@ -188,7 +223,10 @@ class RowStore:
             )
         except (StorageError, OSError) as error:
             self._catch_up = None
-            self._replace_store(store, error, may_be_full=False)
+            if saved.is_shared:
+                log.info("the row store of a checkpoint can't catch up: %s", error)
+            else:
+                self._replace_store(saved.store, error, may_be_full=False)
         finally:
             self._catch_up = None
             catch_up.abandon()
@@ -198,14 +236,19 @@ class RowStore:
                     self.warming.watch(table.id)
             self.warming.resume()
 
-    def _adopt(self, copy: TableCopy) -> None:
+    def _adopt(self, copy: TableCopy, min_lsn: Lsn, *, replaces: bool) -> None:
         stored = self.table(copy.layout.table.id)
-        if stored is None or stored.keys.table != copy.layout.table or stored.copy or stored.loading:
+        if stored is None or stored.keys.table != copy.layout.table:
+            copy.drop()
+            return
+        if replaces and stored.copy is not None and stored.copy.may_yield_to(copy):
+            stored.unload()
+        if stored.copy or stored.loading:
             copy.drop()
             return
         stored.policy.rows = copy.rows
         stored.policy.record_load(stored.hits)
-        copy.complete(self.file.position[0])
+        copy.complete(min_lsn)
         copy.start_prefetch()
         stored.attach(copy)
 
@@ -503,7 +546,7 @@ class RowStore:
             return
         unfit = self.unfit.find_cause(error)
         self.file.discard(error)
-        if self._redo is not None and self._redo.has_peers:
+        if self.file.shared is not None:
             self.warming.defer_large_loads()
         if self._catch_up is not None:
             self._catch_up[1].cancel()

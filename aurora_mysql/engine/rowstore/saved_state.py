@@ -1,21 +1,19 @@
-"""Saves the row store, holds a saved state still while a peer copies it, and opens a saved state."""
+"""Saves the row store, exports its large tables for a checkpoint, and opens both kinds of state."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
 import time
-from collections.abc import AsyncIterator, Callable, Collection
-from contextlib import asynccontextmanager
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import BinaryIO
 from weakref import WeakKeyDictionary
 
 import msgpack
 
 from aurora_mysql.catalog.model import CatalogDelta, Index, IndexPart
-from aurora_mysql.core._native import SavedTable, Store, StoreError, Table, UnstorableError
+from aurora_mysql.core._native import RunFile, SavedTable, Store, StoreError, Table, UnstorableError
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.rowstore.layout import StoreLayout
 from aurora_mysql.engine.rowstore.store_file import StoreFile
@@ -29,9 +27,6 @@ log = logging.getLogger(__name__)
 
 #: A save that a schema change has prevented is repeated after this time.
 _RETRY_S = 0.05
-_HOLD_TIMEOUT_S = 60.0
-#: A held file can't reuse its saved pages. It may grow by its size or by this much, but only into half of its room.
-_MIN_GROWTH_BYTES = 256 << 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,25 +41,57 @@ class OpenedTable:
 
 @dataclass(frozen=True, slots=True)
 class SavedState:
-    """`lsn` and `commit_time_us` identify the newest commit that the tables may have rows of."""
+    """`lsn` and `commit_time_us` identify the newest commit that the tables may have rows of.
+
+    A state that `is_shared` comes from a checkpoint of the cluster, which proves its history.
+    """
 
     store: Store
     lsn: Lsn
     commit_time_us: int
     tables: list[OpenedTable]
+    is_shared: bool = False
 
 
-def open_saved_state(file: StoreFile, path: Path, volume_ids: Collection[str]) -> SavedState:
-    """Open a saved store beside the current one. Call this on a worker thread. Raises StoreError or OSError."""
+@dataclass(frozen=True, slots=True)
+class Export:
+    """The files of some tables, which have every commit before `next_lsn`. `Store.open_shared` takes the `root`."""
+
+    store: Store
+    root: bytes
+    files: Sequence[RunFile]
+    next_lsn: Lsn
+
+
+def open_saved_state(file: StoreFile, path: Path, volume_id: str) -> SavedState:
+    """Open a saved store. Call this on a worker thread. Raises StoreError or OSError."""
     store = file.open_saved(path)
     saved_volume_id, saved = store.read_saved()
-    if saved_volume_id not in volume_ids:
+    if saved_volume_id != volume_id:
         raise StoreError("it belongs to another volume")
+    for run_file in store.list_files():
+        run_file.is_shared = not run_file.is_local  # the pin has ended with its process
+    return SavedState(store, *store.get_position(), _open_tables(store, saved))
+
+
+def open_shared_state(store: Store, root: bytes) -> SavedState:
+    """Open the tables of an export in `store`. Call this on a worker thread. Raises StoreError or FetchError."""
+    position, saved = store.open_shared(root)
+    return SavedState(store, *position, _open_tables(store, saved), is_shared=True)
+
+
+def _open_tables(store: Store, saved: Sequence[SavedTable]) -> list[OpenedTable]:
+    tables: list[OpenedTable] = []
     try:
-        tables = [table for one in saved if (table := _open_table(store, one)) is not None]
-    except UnstorableError as error:
-        raise StoreError(f"this release can't store its tables: {error}") from None
-    return SavedState(store, *store.get_position(), tables)
+        for one in saved:
+            tables += filter(None, [_open_table(store, one)])
+    except Exception as error:
+        for table in tables:
+            table.native.drop()
+        if isinstance(error, UnstorableError):
+            raise StoreError(f"this release can't store its tables: {error}") from None
+        raise
+    return tables
 
 
 def _open_table(store: Store, saved: SavedTable) -> OpenedTable | None:
@@ -87,28 +114,6 @@ def _describe(layout: StoreLayout) -> bytes:
     return described
 
 
-def _is_within(position: tuple[Lsn, int] | None, newest: tuple[Lsn, int] | None) -> bool:
-    return newest is None or (position is not None and position[0] <= newest[0] and position[1] <= newest[1])
-
-
-@dataclass(frozen=True, slots=True)
-class Lease:
-    """The first `size_bytes` of `file` have a saved state, until `check` raises StorageError."""
-
-    file: BinaryIO
-    size_bytes: int
-    check: Callable[[], None]
-
-
-@dataclass(slots=True)
-class _Hold:
-    store: Store
-    size_bytes: int
-    max_bytes: int
-    leases: int = 0
-    end_reason: str = ""
-
-
 class Saver:
     """Belongs to the event loop.
 
@@ -129,98 +134,57 @@ class Saver:
         self._saved: object = None
         self._lock = asyncio.Lock()
         self._spares_disk, self._last_position = True, file.position
-        self._hold: _Hold | None = None
 
     @property
     def can_save(self) -> bool:
-        return not self.is_held and self._list_copies() is not None
+        return self._list_copies() is not None
 
     async def save(self, timeout_s: float) -> None:
-        """Save the store if it has changed, unless it is held, or schema changes prevent that for `timeout_s`."""
+        """Save the store if it has changed, unless schema changes prevent that for `timeout_s`."""
         async with self._lock:
-            if not self.is_held:
-                # Without recent commits, no sync of the redo would have to wait for the disk.
-                position, self._last_position = self._last_position, self._file.position
-                await self._save(timeout_s, spares_disk=position != self._last_position)
+            # Without recent commits, no sync of the redo would have to wait for the disk.
+            position, self._last_position = self._last_position, self._file.position
+            await self._save(timeout_s, spares_disk=position != self._last_position)
 
-    async def _save(self, timeout_s: float, *, spares_disk: bool) -> Store | None:
-        """Return the store if it is now saved."""
+    async def _save(self, timeout_s: float, *, spares_disk: bool) -> None:
         store, deadline_s = self._file.store, time.monotonic() + timeout_s
-        if store is None or not self._file.is_durable:
-            return None
-        if self._summarize() == self._saved:
-            return store
+        if store is None or not self._file.is_durable or self._summarize() == self._saved:
+            return
         try:
             await self._workers.run(self._file.update_limit, store)
             while store is self._file.store:
-                if await self._try_save(store, spares_disk=spares_disk and self._spares_disk):
-                    return store
-                if time.monotonic() >= deadline_s:
-                    break
+                is_saved = await self._try_save(store, spares_disk=spares_disk and self._spares_disk)
+                if is_saved or time.monotonic() >= deadline_s:
+                    return
                 await asyncio.sleep(_RETRY_S)
         except (StoreError, OSError) as error:
             self._file.on_failure(store, error)
-        return None
 
-    @property
-    def is_held(self) -> bool:
-        """True while a peer is copying the file, which therefore isn't saved and frees no saved page."""
-        return self._hold is not None
+    async def try_export(self, is_wanted: Callable[[TableCopy], bool]) -> Export | None:
+        """Export some tables, unless there is none or a schema change is in the way."""
+        store, listed = self._file.store, self._list_copies()
+        copies = [] if listed is None else list(filter(is_wanted, listed[0]))
+        if store is None or listed is None or not copies:
+            return None
+        tables = [(copy.native, copy.layout, copy.waiting_lsn or listed[1] + 1, copy.rows) for copy in copies]
 
-    def revoke(self, reason: str) -> None:
-        """End all leases, so that the file can be saved again."""
-        if self._hold is not None:
-            self._hold.end_reason, self._hold = reason, None
+        def export() -> Export | None:
+            self._file.update_limit(store)
+            found = store.export([(table[0], self._make_note(*table[1:])) for table in tables])
+            return None if found is None else Export(store, *found, min(table[2] for table in tables))
 
-    @asynccontextmanager
-    async def hold(self, newest: tuple[Lsn, int] | None = None) -> AsyncIterator[Lease]:
-        """Save the store, and keep that state in the file. Raises StorageError, StoreError or OSError.
-
-        Flushes continue, because they overwrite no page of the last saved state. Concurrent leases share one state.
-        If the store has passed the LSN or the time in `newest`, its last saved state is kept, unless that has too.
-        """
-        if self._file.store is not None:
-            self._file.store.hurry()
-        async with self._lock:
-            hold = self._hold = self._hold or await self._begin_hold(newest)
-        hold.leases += 1
         try:
-            with self._file.path.open("rb") as file:
-                self._check(hold)
-                if not _is_within(self._file.saved_position, newest):
-                    raise StorageError("its saved state is later than the clone")
-                yield Lease(file, hold.size_bytes, lambda: self._check(hold))
-        finally:
-            hold.leases -= 1
-            if not hold.leases and hold is self._hold:
-                self.revoke("the lease has ended")
-
-    async def _begin_hold(self, newest: tuple[Lsn, int] | None) -> _Hold:
-        store = self._file.store
-        if _is_within(self._file.position, newest):
-            store = await self._save(_HOLD_TIMEOUT_S, spares_disk=False)
-        if store is None:
-            raise StorageError("the row store can't be saved now")
-        size_bytes = store.file_bytes
-        room_bytes = max(await self._workers.run(self._file.update_limit, store) - size_bytes, 0)
-        return _Hold(store, size_bytes, size_bytes + min(max(size_bytes, _MIN_GROWTH_BYTES), room_bytes // 2))
-
-    def _check(self, hold: _Hold) -> None:
-        if hold is self._hold and hold.store is not self._file.store:
-            self.revoke("the file was discarded")
-        if hold is self._hold and hold.store.is_erased:
-            self.revoke("the file has needed the space of its saved state")
-        if hold is self._hold and hold.store.file_bytes > hold.max_bytes:
-            self.revoke("the file has grown too much meanwhile")
-        if hold.end_reason:
-            raise StorageError(hold.end_reason)
+            return await self._workers.run(export)
+        except (StoreError, OSError) as error:
+            log.warning("the row store can't be exported for a checkpoint: %s", error)
+            return None
 
     async def save_for_shutdown(self) -> None:
         """Save without pauses, because the next process is waiting."""
         self._spares_disk = False
         if self._file.store is not None:
             self._file.store.hurry()
-        self.revoke("the instance is shutting down")
+        self._file.stop_fetching()
         await self.save(timeout_s=0)
 
     def _summarize(self) -> object:
@@ -238,12 +202,10 @@ class Saver:
             notes = [(table[0], self._make_note(*table[1:])) for table in tables]
             return store.save(self._volume_id, notes, spares_disk)
 
-        position = self._file.position
         is_saved = await self._workers.run(save)
-        if is_saved and store is self._file.store:
-            self._file.saved_position = position
-            if any([copy.last_layout.table.id == self._file.unsaved_table_id for copy in copies]):
-                self._file.unsaved_table_id = None
+        has_new_table = any([copy.last_layout.table.id == self._file.unsaved_table_id for copy in copies])
+        if is_saved and has_new_table and store is self._file.store:
+            self._file.unsaved_table_id = None
         self._saved = summary if is_saved else None
         return is_saved
 

@@ -12,11 +12,12 @@ import threading
 from collections.abc import Callable
 from concurrent.futures import Executor
 from pathlib import Path
-from typing import IO
+from typing import IO, NamedTuple
 
-from aurora_mysql.core._native import Filler, Store, StoreError
+from aurora_mysql.core._native import FetchError, Filler, Store, StoreError
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.options import EngineOptions
+from aurora_mysql.engine.rowstore.shared_files import SharedFiles
 from aurora_mysql.errors import StorageError
 from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 from aurora_mysql.util.memory_files import create_memory_file
@@ -33,11 +34,20 @@ _MAX_RESERVED_BYTES = 4 << 30
 #: A larger file is deleted when less than half of the reserve is left.
 _NEGLIGIBLE_BYTES = 16 << 20
 _MIN_MEMORY_BYTES = 1 << 20
+_FREE_SPACE = "the free disk space"
 #: A larger flush costs less per row, but scans must skip the deleted rows that wait for it.
 _MAX_FLUSH_BYTES = 32 << 20
 _FLUSH_INTERVAL_S = 5.0
 #: The memtables may reach this many times the size that starts a flush, and at least this size.
 _OVERLOAD_FACTOR, _MIN_OVERLOAD_BYTES = 4, 64 << 20
+
+
+class FetchCounts(NamedTuple):
+    """The blocks that came from the chunk store, and all requests to it with their bytes, including downloads."""
+
+    blocks: int
+    requests: int
+    size_bytes: int
 
 
 def measure_reserve(disk_bytes: int) -> int:
@@ -69,16 +79,12 @@ class StoreFile:
         on_failure: Callable[[Store, Exception], None],
         *,
         is_kept: bool,
+        shared: SharedFiles | None = None,
     ) -> None:
-        #: The names of the file, and of a peer's file while it arrives.
-        self.path, self.incoming_path = directory / FILE_NAME, directory / f"{FILE_NAME}.incoming"
+        self.path, self.shared = directory / FILE_NAME, shared
         self._path = self.path if is_kept else None
         #: The LSN and the time of the last commit that the engine has installed.
         self.position = ZERO_LSN, 0
-        #: The position when a peer's file was last requested. The volume of a new cluster lacks that commit's redo.
-        self.requested_position: tuple[Lsn, int] | None = None
-        #: The position at which the file's last save began, or None if it has no saved state.
-        self.saved_position: tuple[Lsn, int] | None = None
         #: Set when a saved file is opened, until read_ahead.py has noticed that.
         self.has_opened = asyncio.Event()
         #: The file's last size limit, and the setting or the resource that has set it.
@@ -101,7 +107,7 @@ class StoreFile:
         self._timer: asyncio.TimerHandle | None = None
         self._flushing: asyncio.Future[None] | None = None
         self._needs_flush = False
-        self._earlier_reads = 0
+        self._earlier_reads, self._earlier_fetches = 0, FetchCounts(0, 0, 0)
 
     @property
     def size_bytes(self) -> int:
@@ -119,6 +125,11 @@ class StoreFile:
     @property
     def reads(self) -> int:
         return self._earlier_reads + (0 if self.store is None else self.store.blocks_read)
+
+    @property
+    def fetches(self) -> FetchCounts:
+        counts = (0, 0, 0) if self.store is None else self.store.fetch_counts
+        return FetchCounts(*map(sum, zip(self._earlier_fetches, counts, strict=True)))
 
     @property
     def pressure(self) -> float:
@@ -160,35 +171,37 @@ class StoreFile:
                 file = open(os.open(self._path, os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600), "r+b")  # noqa: SIM115
             self.store = self._open(file, is_in_memory=self._is_in_memory)
 
-    def check_room(self, size_bytes: int, written_bytes: int) -> int:
-        """Return the size limit of a saved file, or raise StoreError if it won't fit. Call this on a worker thread."""
-        limit_bytes = self._measure_disk_limit(written_bytes)
-        if limit_bytes < max(size_bytes, self._memory_file_limit_bytes):
-            raise StoreError("it doesn't fit in cache_file_bytes, disk_cache_bytes or the free disk space")
-        self.on_resize(self.size_bytes + written_bytes)
-        return limit_bytes
-
     def open_saved(self, path: Path) -> Store:
         """Open a saved file for :meth:`adopt`. Call this on a worker thread. Raises StoreError or OSError."""
         size_bytes = path.stat().st_size
-        limit_bytes = self.check_room(size_bytes, size_bytes)
+        limit_bytes = self._measure_disk_limit(size_bytes)
+        if limit_bytes < max(size_bytes, self._memory_file_limit_bytes):
+            raise StoreError("it doesn't fit in cache_file_bytes, disk_cache_bytes or the free disk space")
+        self.on_resize(size_bytes)
         store = self._open(path.open("r+b"), is_in_memory=False)
         store.set_file_limit(limit_bytes)
         return store
 
-    def adopt(self, store: Store, path: Path) -> None:
-        """Replace the current store by the one at `path`. Raises OSError, and then changes nothing."""
+    def adopt(self, store: Store) -> None:
+        """Continue with the saved store."""
         with self._open_lock:
-            path.replace(self.path)
-            self._release()
             self.store, self._is_in_memory = store, False
-            self.saved_position = store.get_position()
         store.advance(*self.position)
         self.has_opened.set()
 
     def _open(self, file: IO[bytes], *, is_in_memory: bool) -> Store:
         cache_bytes = self._options.row_store_bytes * (1 if is_in_memory else 3) // 4
-        return open_store(file, self._options.root_key, cache_bytes)
+        store = open_store(file, self._options.root_key, cache_bytes)
+        if self.shared is not None:
+            self.shared.attach(store)
+        return store
+
+    def stop_fetching(self) -> None:
+        """End the waits for the chunk store, because the instance is shutting down."""
+        if self.shared is not None:
+            self.shared.stop()
+        if self.store is not None:
+            self.store.stop_fetching()
 
     def discard(self, reason: object = None) -> None:
         """Drop the store and delete its file, whose space is freed with the last reference to one of its tables."""
@@ -207,19 +220,24 @@ class StoreFile:
 
     async def close(self) -> None:
         """Drop the store, and leave its last saved state in the file."""
+        self.stop_fetching()
         with self._open_lock:
             store, self._is_closed = self.store, True
             self._release()
         if store is not None:
             await asyncio.get_running_loop().run_in_executor(self._executor, store.close)
+        if self.shared is not None:
+            await asyncio.to_thread(self.shared.update_pin, None)
 
     def _release(self) -> None:
-        self._earlier_reads, self.store = self.reads, None
-        self.saved_position = self.unsaved_table_id = None
+        if self.store is not None:
+            self.store.stop_fetching()
+        self._earlier_reads, self._earlier_fetches, self.store = self.reads, self.fetches, None
+        self.unsaved_table_id = None
         self._cancel_timer()
 
     def update_limit(self, store: Store) -> int:
-        """Set and return the size that the file may reach. Call this on a worker thread, before each write.
+        """Set and return the size that the file may reach, and make room. Call this on a worker thread, before a write.
 
         Raises:
             StoreError: if the file must move between memory and the disk.
@@ -233,7 +251,15 @@ class StoreFile:
         store.set_file_limit(limit_bytes)
         self.limit_bytes = limit_bytes
         self.on_resize(self.size_bytes)
+        if self.shared is not None and limit_bytes:
+            self.shared.make_room(store, limit_bytes, self.may_overflow)
         return limit_bytes
+
+    def may_overflow(self) -> bool:
+        """Return True if files may move to the chunk store. That wouldn't help a full disk that has a zone too."""
+        shared = self.shared
+        is_useful = shared is not None and (self.limit_name != _FREE_SPACE or shared.checkpoints.location.is_bucket)
+        return shared is not None and is_useful and shared.is_active()
 
     def measure_limit(self) -> int:
         """Return the size that the file could reach now. Call this on a worker thread. Raises StoreError or OSError."""
@@ -242,7 +268,7 @@ class StoreFile:
     def _name_limit(self, disk_limit_bytes: int) -> str:
         options = self._options
         if disk_limit_bytes < options.row_file_bytes:
-            return "the free disk space"
+            return _FREE_SPACE
         if not options.cache_file_bytes:
             return "row_store_bytes"
         return "cache_file_bytes" if options.row_file_bytes == options.cache_file_bytes else "disk_cache_bytes"
@@ -295,6 +321,8 @@ class StoreFile:
             return
         try:
             done.result()
+        except FetchError:
+            return  # a flush repeats its fetches until the store is closed or discarded
         except (StoreError, OSError) as error:
             self.on_failure(store, error)
         # A large file is flushed even without changes, because a flush also checks the free space.

@@ -11,7 +11,7 @@ from itertools import groupby, takewhile
 import duckdb
 import pyarrow as pa
 
-from aurora_mysql.core._native import Installer, Records, Store, StoreError, Table, UnstorableError
+from aurora_mysql.core._native import FetchError, Installer, Records, Store, StoreError, Table, UnstorableError
 from aurora_mysql.engine.commit_log import MAX_INLINE_ENCODED_ROWS
 from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.engine.rowstore.layout import Batch, StoreLayout
@@ -41,7 +41,7 @@ _MAX_BACKLOG_BYTES = 64 << 20
 #: While clients commit, a prefetch pauses for this many times its CPU time. They cache the pages that they need anyway.
 _PREFETCH_PAUSE_RATIO = 9
 #: What the store, DuckDB and Arrow raise when a table can't be stored.
-STORE_ERRORS = (StoreError, UnstorableError, OSError, StorageError, duckdb.Error, pa.ArrowException)
+STORE_ERRORS = (StoreError, FetchError, UnstorableError, OSError, StorageError, duckdb.Error, pa.ArrowException)
 
 
 class ReloadError(Exception):
@@ -141,6 +141,11 @@ class TableCopy:
         self.native.finish_load(min_lsn)
         self.is_complete = True
         self._start_build()
+
+    def may_yield_to(self, other: TableCopy) -> bool:
+        """Return True if another copy of the table serves all that this one does."""
+        indexes = ([index.columns for index in one.last_layout.more_indexes] for one in (self, other))
+        return self.is_complete and not other.native.has_unbuilt_indexes and next(indexes) == next(indexes)
 
     def start_prefetch(self) -> None:
         """Read the table into the cache in the background. Reading a page costs more than a lookup."""

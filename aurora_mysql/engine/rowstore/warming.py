@@ -34,12 +34,11 @@ class Warming:
     """Belongs to the event loop, but any thread may read the attributes.
 
     Attributes:
-        percent: the share of the wanted rows that are in the store, or the progress of a copy or a catch-up.
+        percent: the share of the wanted rows that are in the store, or the progress of a catch-up.
         is_warm: nothing is left to wait for. The store has each wanted table and index, or has failed to load it.
         is_filling: the store has not had all large tables since the start, or since it lost its file.
-        needs_file: set while the loads of large tables wait, because a peer's file may make them unnecessary.
+        needs_file: set while the loads of large tables wait, because a checkpoint may make them unnecessary.
         has_built: set when a large table or one of its indexes is complete, which a crash should not undo.
-        copied_share: the progress of the running copy of a peer's file.
     """
 
     def __init__(
@@ -52,7 +51,6 @@ class Warming:
         self._loader, self._tables, self._find_table, self._estimate_rows = loader, tables, find_table, estimate_rows
         self.percent, self.is_warm, self.is_filling, self.activity = 100.0, True, False, Activity.READY
         self.needs_file, self.has_built = asyncio.Event(), asyncio.Event()
-        self.copied_share: float | None = None
         #: The rows of each table in the writer's store. A reader may not have created such a table yet.
         self.followed: dict[int, int] = {}
         self._missing: set[int] = set()
@@ -107,12 +105,8 @@ class Warming:
         self._loader.allows_large.set()
         self.update()
 
-    def count_large_rows(self) -> tuple[int, int]:
-        """Return about how many rows of large tables the store has, and how many it lacks."""
-        tables = [one for one in self._tables.values() if _is_large(one) and not one.policy.is_unfit]
-        large = [(one.is_loaded, max(self._estimate_rows(one), 1)) for one in tables]
-        stored_rows = sum([rows for is_loaded, rows in large if is_loaded])
-        return stored_rows, sum([rows for _, rows in large]) - stored_rows
+    def lacks_large_tables(self) -> bool:
+        return any([is_large(one) and not one.is_loaded for one in self._tables.values()])
 
     def close(self) -> None:
         self._is_closed = True
@@ -131,8 +125,6 @@ class Warming:
             activity, share, is_warm = Activity.CATCHING_UP, self._get_caught_up_share(), False
         else:
             activity, share, is_warm = self._load_missing()
-            if self.copied_share is not None:
-                activity, share, is_warm = Activity.COPYING, self.copied_share, False
         lacks_tables = activity not in (Activity.READY, Activity.INDEXING)
         self.is_filling = lacks_tables and (self.is_filling or self.needs_file.is_set())
         self.activity, self.is_warm = activity, is_warm
@@ -155,7 +147,7 @@ class Warming:
             self.has_built.set()
         self._unbuilt = names
         activity = Activity.INDEXING if any(map(_is_indexing, unbuilt)) else Activity.READY
-        if any([_is_large(one) and not one.is_loaded for one in unbuilt]):
+        if any([is_large(one) and not one.is_loaded for one in unbuilt]):
             activity = Activity.WAITING if self.needs_file.is_set() else Activity.BUILDING
         return activity, self._measure_share(missing) if missing else 1.0, not expected
 
@@ -192,7 +184,7 @@ class Warming:
             self._timer = asyncio.get_running_loop().call_later(_INTERVAL_S, self.update)
 
 
-def _is_large(stored: TableRows) -> bool:
+def is_large(stored: TableRows) -> bool:
     """Return True for a large table that clients can search, unlike the copy that an ALTER TABLE is filling."""
     return stored.policy.is_permanent and not stored.keys.table.is_rebuild
 

@@ -121,6 +121,8 @@ class Collector:
             successor = min(later, key=lambda one: one.lsn, default=None)
             self.note_replaced(state.chunks, () if successor is None else successor.chunks)
             self.add_candidates(map(to_object_key, state.redo))
+            kept = () if successor is None else successor.run_chunks
+            self.add_candidates(map(to_object_key, set(state.run_chunks).difference(kept)))
         try:
             retained = self.read_retained(checkpoints)
             earlier, self._index_chunks = self._index_chunks, retained.list_index_chunks()

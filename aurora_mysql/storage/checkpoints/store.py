@@ -495,7 +495,9 @@ class CheckpointStore:
 
     def _check_pinned(self, checkpoint: Checkpoint) -> None:
         """Raise StorageError if the pin has ended with its connections, because the chunks may then be collected."""
-        if not any(pin.chunks == checkpoint.chunks for pin in self.list_pins()):
+        pins = self.list_pins()
+        has_runs = checkpoint.runs is None or any(checkpoint.run_chunks in (pin.chunks, pin.run_chunks) for pin in pins)
+        if not (has_runs and any(pin.chunks == checkpoint.chunks for pin in pins)):
             raise StorageError(f"the pin of the checkpoint at LSN {checkpoint.lsn} was lost during its verification")
 
     def _read_checkpoints(self) -> list[Checkpoint]:

@@ -57,6 +57,10 @@ class BlobStore(Protocol):
         """Return the object, or None if it does not exist."""
         ...
 
+    def read_range(self, name: str, offset: int, size_bytes: int) -> bytes | None:
+        """Return a range of the object, or None if it does not exist. The result is shorter if the object is."""
+        ...
+
     def has(self, name: str) -> bool: ...
 
     def write(self, name: str, data: bytes) -> None:
@@ -102,6 +106,13 @@ class LocalBlobStore:
     def read(self, name: str) -> bytes | None:
         try:
             return (self._root / name).read_bytes()
+        except FileNotFoundError:
+            return None
+
+    def read_range(self, name: str, offset: int, size_bytes: int) -> bytes | None:
+        try:
+            with open(f"{self._root}/{name}", "rb", buffering=0) as file:
+                return os.pread(file.fileno(), size_bytes, offset)
         except FileNotFoundError:
             return None
 

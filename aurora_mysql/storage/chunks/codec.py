@@ -24,6 +24,9 @@ FORMAT_VERSION = 1
 _MAGIC = b"ACE1"
 _HEAD = struct.Struct("<4sHH16s")
 NAME_BYTES = 20
+#: A *part* of a run's file is compressed and sealed already, so it follows its head as it is. It is read by range.
+_PART_MAGIC = b"ARP1"
+PART_OFFSET = _HEAD.size
 
 
 class ChunkCodec(Protocol):
@@ -83,9 +86,17 @@ def codec_for(root: RootKey | None) -> ChunkCodec:
     return PLAIN_CHUNKS if root is None else EncryptedChunks(root)
 
 
+def name_part(file_name: str, number: int) -> str:
+    return f"{file_name}{number:08x}"
+
+
+def pack_part(data: bytes, name: str) -> bytes:
+    return _HEAD.pack(_PART_MAGIC, FORMAT_VERSION, 0, _outer_digest(name, data)) + data
+
+
 def is_intact(packed: bytes, name: str) -> bool:
     """Return whether `packed` is the undamaged chunk `name`, as far as that can be checked without a key."""
-    if packed[:4] == _MAGIC:
+    if packed[:4] in (_MAGIC, _PART_MAGIC):
         return _is_ciphertext_intact(packed, name)
     return PLAIN_CHUNKS.unpack(packed, name) is not None
 
@@ -94,7 +105,7 @@ def _is_ciphertext_intact(packed: bytes, name: str) -> bool:
     if len(packed) < _HEAD.size:
         return False
     magic, version, _, digest = _HEAD.unpack_from(packed)
-    if magic != _MAGIC or version > FORMAT_VERSION:
+    if magic not in (_MAGIC, _PART_MAGIC) or version > FORMAT_VERSION:
         return False
     return hmac.compare_digest(digest, _outer_digest(name, packed[_HEAD.size :]))
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import logging
 from collections.abc import Sequence
-from dataclasses import dataclass, field, fields
+from dataclasses import asdict, dataclass, field, fields, replace
 from typing import NotRequired, TypedDict
 from zlib import crc32
 
@@ -36,6 +36,21 @@ class _Envelope(TypedDict):
 
 
 @dataclass(frozen=True, slots=True)
+class SharedRuns:
+    """The row store's large tables, shortly before the `base_lsn` of their checkpoint. The field names are stored.
+
+    Attributes:
+        root: what the core needs to open them, in Base64. It has no user data.
+        parts: the chunks of their files.
+        redo: the chunks of the redo that brings them to `base_lsn`.
+    """
+
+    root: str
+    parts: tuple[str, ...] = ()
+    redo: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
 class Checkpoint:
     """A DuckDB file at `base_lsn`, and the redo that brings it to `lsn`. The field names are stored.
 
@@ -54,6 +69,7 @@ class Checkpoint:
         proved: a process has read all tables of the file. The first release did not.
         checked: the blocks in which the file differs from a proved or checked one were verified.
         formats: the formats that its reader must support, stored as a `Requirement`.
+        runs: the same rows in the row store's format. They can be built again from the DuckDB file.
     """
 
     lsn: Lsn
@@ -70,6 +86,7 @@ class Checkpoint:
     proved: bool = False
     checked: bool = False
     formats: frozenset[str] = frozenset()
+    runs: SharedRuns | None = None
 
     def __post_init__(self) -> None:
         if self.base_lsn < 0:
@@ -89,12 +106,19 @@ class Checkpoint:
     @property
     def all_chunks(self) -> tuple[str, ...]:
         """All chunks that it needs, beginning with its index chunks. Raises StorageError if one can't be read."""
-        return (*get_index(self.chunks), *self.chunks, *self.redo)
+        return (*get_index(self.chunks), *self.chunks, *self.redo, *self.run_chunks)
 
     @property
     def listed_chunks(self) -> tuple[str, ...]:
         """The chunks that the manifest itself names."""
-        return (*(get_index(self.chunks) or self.chunks), *self.redo)
+        return (*(get_index(self.chunks) or self.chunks), *self.redo, *self.run_chunks)
+
+    @property
+    def run_chunks(self) -> tuple[str, ...]:
+        return () if self.runs is None else (*self.runs.parts, *self.runs.redo)
+
+    def omit_runs(self) -> Checkpoint:
+        return replace(self, runs=None)
 
 
 def encode_manifest(checkpoint: Checkpoint) -> bytes:
@@ -103,6 +127,8 @@ def encode_manifest(checkpoint: Checkpoint) -> bytes:
     if not checkpoint.root:
         values.pop("root")
         version = _PLAIN_FORMAT_VERSION
+    if runs := values.pop("runs"):
+        values["runs"] = asdict(runs)
     if index := get_index(checkpoint.chunks):
         values.update(index=index, chunk_count=len(values.pop("chunks")))
         version = _INDEXED_FORMAT_VERSION
@@ -138,6 +164,8 @@ def decode_manifest(data: bytes, source: str, read_index: ReadIndex = refuse_rea
         lists: dict[str, Sequence[str]] = {key: tuple(values.get(key, ())) for key in ("chunks", "redo")}
         if "index" in values:
             lists["chunks"] = IndexedNames(values.pop("index"), values.pop("chunk_count"), read_index)
+        if runs := values.get("runs"):
+            values["runs"] = SharedRuns(runs["root"], tuple(runs["parts"]), tuple(runs["redo"]))
         flags = {key: document.get(key, False) for key in ("proved", "checked")}
         return Checkpoint(**{**values, **lists, **flags})
     except (ValueError, KeyError, TypeError, AttributeError) as error:

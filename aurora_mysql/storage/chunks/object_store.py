@@ -107,6 +107,18 @@ class ObjectStore:
             self.read_failure = str(error)
             raise
 
+    def read_range(self, name: str, offset: int, size_bytes: int) -> bytes | None:
+        try:
+            with self._client.request(self._describe("reading", name)) as store:
+                return bytes(self._obstore.get_range(store, self._key(name), start=offset, length=size_bytes))
+        except BucketError as error:
+            if error.is_missing_object:
+                return None
+            if error.status == HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE:
+                return b""
+            self.read_failure = str(error)
+            raise
+
     def has(self, name: str) -> bool:
         """Return False in a missing bucket too: the response to HEAD has no body that could tell the two apart."""
         try:

@@ -31,4 +31,5 @@ def reencode(state: Checkpoint, source: ChunkStore, target: ChunkStore, progress
         chunks=chunks,
         redo=tuple(copies[name] for name in state.redo),
         root=target.codec.root_id,
+        runs=None,  # their blocks are sealed with the source's key
     )

@@ -21,7 +21,7 @@ from typing import TypeVar
 
 from aurora_mysql.errors import ChunkUnavailableError, StorageError
 from aurora_mysql.storage.chunks.blob_store import DAMAGED_SUFFIX, BlobStore, log_level_for, mark_object, write_quorum
-from aurora_mysql.storage.chunks.codec import CHUNK_BYTES, PLAIN_CHUNKS, ChunkCodec, is_intact
+from aurora_mysql.storage.chunks.codec import CHUNK_BYTES, PART_OFFSET, PLAIN_CHUNKS, ChunkCodec, is_intact, pack_part
 from aurora_mysql.storage.chunks.index import IndexedNames, get_index
 from aurora_mysql.util.system_cpus import count_cpus
 
@@ -91,6 +91,32 @@ class ChunkStore:
         name = self.codec.name(data)
         self._store(name, lambda: self.codec.pack(data, name))
         return name
+
+    def put_parts(self, parts: Iterable[tuple[str, bytes]]) -> None:
+        """Store parts of the runs' files under their names. Raises like :meth:`put`."""
+        list(self._map_ordered(lambda part: self._store(part[0], partial(pack_part, part[1], part[0])), parts))
+
+    def read_part(self, name: str, offset: int, size_bytes: int, *, is_checked: bool) -> bytes:
+        """Return a range of a part. Raises like :meth:`get`.
+
+        Unless it `is_checked`, the range comes from the nearest store that has it, and the caller must detect damage.
+        """
+        start, key, stores = PART_OFFSET + offset, to_object_key(name), list(self._stores)
+        failed: list[BlobStore] = []
+        for store in () if is_checked else self._list_sources(stores):
+            try:
+                if (data := store.read_range(key, start, size_bytes)) is not None:
+                    return data
+            except OSError as error:
+                log.debug("chunk not read in %s: %s", store, error)
+                failed.append(store)
+        if failed and not self._has_left(stores):
+            raise ChunkUnavailableError(f"chunk {name} can't be read from {', '.join(map(str, failed))}")
+        return self.get_packed(name)[start : start + size_bytes]
+
+    def _list_sources(self, stores: Sequence[BlobStore]) -> Iterator[BlobStore]:
+        yield from sorted(stores, key=lambda store: store.concurrency)
+        yield from filter(None, [self._find_origin()])
 
     def list_stored(self) -> set[str]:
         """Return the chunks that every store that answers has, without a marker. Raises StorageError if too few do."""

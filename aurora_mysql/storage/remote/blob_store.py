@@ -26,6 +26,9 @@ class RemoteBlobStore:
     def read(self, name: str) -> bytes | None:
         return call_remote(self._link, address_zone(self._zone, BlobRpc.read(name)))
 
+    def read_range(self, name: str, offset: int, size_bytes: int) -> bytes | None:
+        return call_remote(self._link, address_zone(self._zone, BlobRpc.read_range(name, offset, size_bytes)))
+
     def has(self, name: str) -> bool:
         return call_remote(self._link, address_zone(self._zone, BlobRpc.has(name)))
 

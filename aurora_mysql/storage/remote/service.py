@@ -136,6 +136,7 @@ def _list_page(store: LocalBlobStore, prefix: str, after: str) -> list[str]:
 _BLOB_METHODS = dict(
     [
         BlobRpc.read.bind_unbound(LocalBlobStore.read),
+        BlobRpc.read_range.bind_unbound(LocalBlobStore.read_range),
         BlobRpc.has.bind_unbound(LocalBlobStore.has),
         BlobRpc.write.bind_unbound(LocalBlobStore.write),
         BlobRpc.remove.bind_unbound(LocalBlobStore.remove),

@@ -199,13 +199,12 @@ def test_a_save_may_use_the_space_of_the_saved_state(store):
     table, rng = store.create_table(PLAIN), random.Random(4)
     table.finish_load(1)
     table.apply((), [(key, rng.randbytes(400)) for key in range(10_000)], 2, 2)
-    assert store.save("volume", [(table, b"")], False) and not store.is_erased
+    assert store.save("volume", [(table, b"")], False)
 
 
 def test_a_load_may_use_the_space_of_the_saved_state(store, parts, tmp_path):
     save_and_drop_table(store, 1 << 20)
     load(table := store.create_table(SCHEMA), parts[:2], tmp_path)
-    assert store.is_erased
     assert_searchable(table, parts[:2])
 
 

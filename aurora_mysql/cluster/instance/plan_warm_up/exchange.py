@@ -17,7 +17,7 @@ from aurora_mysql.redo.frames import encode_frame, read_frame
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.shape_list import Shape, ShapeList
 from aurora_mysql.util.timers import sleep_aligned
-from replicas.store_transfer import Peer
+from replicas.peer import Peer
 
 log = logging.getLogger(__name__)
 

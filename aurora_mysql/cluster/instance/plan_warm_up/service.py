@@ -16,7 +16,7 @@ from aurora_mysql.session.mysql.shape_planner import ShapePlanner
 from aurora_mysql.sql.context.shape_list import Sample, Shape
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.util.timers import sleep_aligned
-from replicas.store_transfer import Peer
+from replicas.peer import Peer
 
 log = logging.getLogger(__name__)
 

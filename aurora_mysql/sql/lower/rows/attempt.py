@@ -7,10 +7,10 @@ from collections.abc import Sequence
 from functools import partial
 from typing import NamedTuple
 
-from aurora_mysql.core._native import Execution, StoreError
+from aurora_mysql.core._native import Execution, FetchError, StoreError
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.rowstore.lookup import TableView
-from aurora_mysql.engine.rowstore.page_waits import fetch_pages
+from aurora_mysql.engine.rowstore.page_waits import convert_fetch_error, fetch_pages
 from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.errors import ER, mysql_error
@@ -149,6 +149,8 @@ class Attempt:
             return self.execution.step(None if tx is None else tx.handle, is_on_worker)
         except StoreError as error:
             return error
+        except FetchError as error:
+            raise convert_fetch_error(error) from None
 
     def _interpret(self, outcome: _Outcome) -> tuple[Requested, Row] | None:
         if isinstance(outcome, StoreError):

@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock, Mock
 from aurora_mysql.cluster.instance.client_access import ClientAccess
 from aurora_mysql.cluster.state.config import ClusterConfig, InstanceSpec
 from replicas import warm_up
-from replicas.store_transfer import Peer
+from replicas.peer import Peer
 from tests.support.engine_world import until
 
 OWN, READER, SHARED, PRIVATE = range(1, 5)

@@ -1,6 +1,6 @@
 //! The errors of the core.
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub enum Error {
     /// The store's file is damaged or unreadable. The whole store must be replaced.
     Storage(String),
@@ -10,7 +10,9 @@ pub enum Error {
     TooManyVersions,
     /// The store can't hold one table's rows. Other tables are unaffected.
     Unstorable(&'static str),
-    /// A read would have had to wait for the disk (see `runs/page_waits.rs`).
+    /// The shared objects can't be reached now.
+    Unavailable(String),
+    /// A read would have had to wait for the disk or for an object (see `runs/page_waits.rs`).
     Uncached,
 }
 

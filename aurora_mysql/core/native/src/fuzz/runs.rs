@@ -4,8 +4,9 @@ use super::run;
 use crate::base::error::Error;
 use crate::base::ids::Lsn;
 use crate::runs::cipher::Secret;
+use crate::runs::extents::{Extents, Location};
 use crate::runs::file::{Access, Descriptor, File, FilterKind};
-use crate::runs::local_file::{Extents, LocalFile, Location};
+use crate::runs::local_file::LocalFile;
 use crate::runs::simulated_disk::Simulated;
 use crate::runs::tree::{EVERYTHING, Effect, Run, Tree, Walk};
 use crate::runs::writer::{Options, RunWriter};
@@ -42,12 +43,12 @@ fn a_wrong_descriptor_gives_an_error_or_stored_entries() {
     for (key, lsn) in (0..40_u8).flat_map(|key| [(key, 9), (key, 4)]) {
         writer.push(&[key], Lsn(lsn), Some(&[key; 50]), false).unwrap();
     }
-    let describe = |file: &Arc<File>| postcard::to_allocvec(&(&file.descriptor, &file.extents.location)).unwrap();
+    let describe = |file: &Arc<File>| postcard::to_allocvec(&(&file.descriptor, file.extents.describe())).unwrap();
     let (samples, mut entries) = (writer.take_files().unwrap().iter().map(describe).collect::<Vec<_>>(), 0);
     run(&samples, 1500, |data| {
         let Ok((descriptor, location)) = postcard::from_bytes::<(Descriptor, Location)>(data) else { return };
-        let Ok(file) = Extents::claim(open(&disk), location).and_then(|it| File::open(descriptor, it)) else { return };
-        let tree = Tree { runs: vec![Run::new(vec![Arc::new(file)], Effect::default())], filter_kind };
+        let Ok(file) = File::open(descriptor, Extents::claim(open(&disk), location), false) else { return };
+        let tree = Tree { runs: vec![Run::new(vec![file], Effect::default())], filter_kind };
         for backwards in [false, true] {
             let walk = Walk { range: EVERYTHING, backwards, lsn: Lsn(5), access: Access::Search };
             drop(tree.walk(&walk, |key, value| {

@@ -29,7 +29,7 @@ use crate::exec::machine::{self, Destination, State};
 use crate::exec::plan::CallId;
 use crate::exec::{MAX_WORK, StoredRow};
 use crate::result::EncodeError;
-use crate::runs::page_waits::without_waiting;
+use crate::runs::page_waits::{Waits, run_with, without_waiting};
 use crate::store::TableSnapshot;
 use crate::transaction::context::Context;
 use crate::transaction::programs::AssistedLinks;
@@ -256,7 +256,8 @@ impl Execution {
         is_on_worker: bool,
     ) -> PyResult<Bound<'py, PyAny>> {
         let run = || self.run_step(transaction, is_on_worker);
-        let (outcome, missed) = if is_on_worker { (py.detach(run), None) } else { without_waiting(run) };
+        let (outcome, missed) =
+            if is_on_worker { py.detach(|| run_with(Waits::ForDisk, run)) } else { without_waiting(run) };
         self.state.get_mut().unwrap().0.with_dependent_mut(|_, state| match outcome {
             Ok(Stop::Halted) => {
                 let mut size_bytes = 0;

@@ -28,6 +28,7 @@ mod rows;
 mod session;
 mod session_state;
 mod session_values;
+mod shared_runs;
 mod statement;
 mod store;
 mod stream;
@@ -46,6 +47,7 @@ use pyo3::prelude::*;
 use crate::base::error::Error;
 
 create_exception!(_native, StoreError, PyException);
+create_exception!(_native, FetchError, PyException);
 create_exception!(_native, UnstorableError, PyException);
 
 impl From<Error> for PyErr {
@@ -54,6 +56,7 @@ impl From<Error> for PyErr {
             Error::Storage(message) => StoreError::new_err(message),
             Error::Full => StoreError::new_err("the file has reached its size limit"),
             Error::TooManyVersions => UnstorableError::new_err("a read has passed too many versions"),
+            Error::Unavailable(message) => FetchError::new_err(message),
             Error::Uncached => PyBlockingIOError::new_err("a page is not cached"),
             Error::Unstorable(message) => UnstorableError::new_err(message),
         }
@@ -74,7 +77,7 @@ mod _native {
 
     #[pymodule_export]
     use super::{
-        StoreError, UnstorableError,
+        FetchError, StoreError, UnstorableError,
         binlog::{EventWriter, PartEncoder, RowEncoder, RowTransactions, frame_event},
         collation::{Collation, WeightTable, register_charset},
         commits::{CommitPipeline, Throttle},
@@ -104,6 +107,7 @@ mod _native {
         session::Session,
         session_state::SessionState,
         session_values::SessionValues,
+        shared_runs::RunFile,
         statement::{PreparedText, Statement, StatementCache},
         store::{Filler, PageCache, Records, SavedTable, Store, Table},
         stream::{LagMeter, LagSummary, RedoReceiver, RedoSender},

@@ -12,6 +12,17 @@ impl MissedPages {
     fn fetch(&self, py: Python) {
         py.detach(|| self.0.fetch());
     }
+
+    #[getter]
+    fn is_remote(&self) -> bool {
+        self.0.is_remote()
+    }
+
+    fn start_fetch(&self, on_fetched: Py<PyAny>) -> bool {
+        self.0.clone().try_start_fetch(move || {
+            Python::try_attach(|py| on_fetched.call0(py).map_err(|error| error.write_unraisable(py, None)).is_ok());
+        })
+    }
 }
 
 #[pyfunction]

@@ -16,6 +16,7 @@ use super::collation::{Collation, parse_kind};
 use super::convert::{duplicate_descriptor, encode_tuple};
 use super::full_text::Tokenizer;
 use super::rows::{Rows, run_sized, to_row_set};
+use super::shared_runs::{PythonObjects, RunFile};
 use crate::base::error::{Error, Result};
 use crate::base::ids::Lsn;
 use crate::inverted::Splitter;
@@ -172,6 +173,58 @@ impl Store {
         Ok(py.detach(|| self.0.save(volume, &tables, spares_disk))?)
     }
 
+    fn set_objects(&self, read: Py<PyAny>) -> PyResult<()> {
+        let outcome = self.0.file.fetcher.objects.set(Box::new(PythonObjects(read)));
+        outcome.map_err(|_| PyValueError::new_err("the store already has its objects"))
+    }
+
+    fn stop_fetching(&self) {
+        self.0.file.fetcher.is_stopping.store(true, SeqCst);
+    }
+
+    fn export(
+        &self,
+        py: Python,
+        tables: Vec<(Bound<Table>, PyBackedBytes)>,
+    ) -> PyResult<Option<(Vec<u8>, Vec<RunFile>)>> {
+        let tables: Vec<_> = tables.iter().map(|(table, note)| (table.get().table.clone(), note.to_vec())).collect();
+        let export = py.detach(|| self.0.export(&tables))?;
+        Ok(export.map(|it| (it.root, it.files.into_iter().map(RunFile).collect())))
+    }
+
+    fn open_shared(&self, py: Python, root: &[u8]) -> PyResult<((u64, u64), Vec<SavedTable>)> {
+        let (position, tables) = py.detach(|| self.0.open_shared(root))?;
+        Ok(((position.lsn, position.commit_time_us), tables.into_iter().map(SavedTable).collect()))
+    }
+
+    fn list_files(&self) -> Vec<RunFile> {
+        self.0.file.list_files().into_iter().map(RunFile).collect()
+    }
+
+    fn set_overflow(&self, is_overflowing: bool, merges_remote_files: bool) {
+        self.0.is_overflowing.store(is_overflowing, SeqCst);
+        self.0.merges_remote_files.store(merges_remote_files, SeqCst);
+    }
+
+    fn maintain_cache(&self, py: Python, is_needed: bool) -> PyResult<bool> {
+        Ok(py.detach(|| self.0.maintain_cache(is_needed))?)
+    }
+
+    #[getter]
+    fn fetch_counts(&self) -> (u64, u64, u64) {
+        let file = &self.0.file;
+        [&file.fetched_blocks, &file.fetcher.requests, &file.fetcher.fetched_bytes].map(|it| it.load(Relaxed)).into()
+    }
+
+    #[getter]
+    fn uses_objects(&self) -> bool {
+        self.0.file.disk_cache.size_bytes() > 0 || self.0.file.list_files().iter().any(|file| !file.is_local())
+    }
+
+    fn note_change(&self) {
+        self.0.merge_steps.fetch_add(1, Relaxed);
+    }
+
     fn read_ahead(&self, py: Python, offset: u64) -> PyResult<u64> {
         Ok(py.detach(|| self.0.file.read_ahead(offset))?)
     }
@@ -201,11 +254,6 @@ impl Store {
     #[getter]
     fn unmerged_runs(&self) -> usize {
         self.0.count_unmerged()
-    }
-
-    #[getter]
-    fn is_erased(&self) -> bool {
-        self.0.is_erased.load(SeqCst)
     }
 
     #[getter]

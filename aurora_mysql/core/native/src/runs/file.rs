@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::cmp::Ordering::{Greater, Less};
 use std::ops::Range;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 
 use sbbf_rs_safe::Filter;
@@ -16,7 +16,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::block::{BLOCK_BYTES, Block, compare};
 use super::cache::Cached;
 use super::cipher::{Key, Salt, decompress};
-use super::local_file::Extents;
+use super::extents::Extents;
 use super::page_waits::PAGES_READ;
 use crate::base::error::{Error, Result};
 use crate::base::ids::Lsn;
@@ -40,6 +40,10 @@ pub struct Pointer {
 }
 
 impl Pointer {
+    pub(super) fn to_range(self) -> Range<u64> {
+        self.offset.into()..u64::from(self.offset) + u64::from(self.stored_bytes)
+    }
+
     pub(super) fn encode(self) -> [u8; POINTER_BYTES] {
         let words = [self.number, self.offset, self.stored_bytes, self.plain_bytes].map(u32::to_le_bytes);
         words.as_flattened().try_into().expect("a pointer has four words")
@@ -130,8 +134,10 @@ pub struct File {
     pub descriptor: Descriptor,
     /// The saved state keeps these after the file was dropped.
     pub extents: Arc<Extents>,
+    /// The shared objects have the file, as far as the store's owner knows.
+    pub is_shared: AtomicBool,
     number: u64,
-    key: OnceLock<Key>,
+    pub(super) key: OnceLock<Key>,
     root: OnceLock<Block>,
 }
 
@@ -139,19 +145,20 @@ impl File {
     /// `number` is from `assign_file_number`.
     pub(super) fn new(descriptor: Descriptor, extents: Extents, number: u64, root: Option<Block>) -> Self {
         let root = root.map_or_else(OnceLock::new, OnceLock::from);
-        Self { descriptor, extents: Arc::new(extents), number, key: OnceLock::new(), root }
+        Self { descriptor, extents: Arc::new(extents), is_shared: false.into(), number, key: OnceLock::new(), root }
     }
 
-    pub fn open(descriptor: Descriptor, extents: Extents) -> Result<Self> {
+    /// A file that `is_private` belongs to a manifest, and is not listed among those of the runs.
+    pub fn open(descriptor: Descriptor, extents: Extents, is_private: bool) -> Result<Arc<Self>> {
         if descriptor.version != FILE_VERSION {
             return Err(Error::Storage(format!("a run has format {}, not {FILE_VERSION}", descriptor.version)));
         }
         let number = extents.local.assign_file_number();
-        Ok(Self::new(descriptor, extents, number, None))
+        Ok(Self::new(descriptor, extents, number, None).publish(is_private))
     }
 
-    pub fn stored_bytes(&self) -> u64 {
-        self.extents.location.size_bytes
+    pub(super) fn publish(self, is_private: bool) -> Arc<Self> {
+        if is_private { Arc::new(self) } else { self.extents.local.clone().register(self) }
     }
 
     /// Returns the number of a block's entries before `target`. Unless the file `has_lsns`, only the key counts.
@@ -228,7 +235,7 @@ impl File {
     }
 
     #[inline]
-    fn get_cached(&self, pointer: Pointer, access: Access) -> Option<Block> {
+    pub(super) fn get_cached(&self, pointer: Pointer, access: Access) -> Option<Block> {
         let (cache, id) = (&self.extents.local.cache, (self.number, pointer.number));
         match if access == Access::Bypass { cache.peek(&id) } else { cache.get(&id) } {
             Some(Cached::Entries(block)) => Some(block),
@@ -236,17 +243,18 @@ impl File {
         }
     }
 
-    /// Returns a block, and whether it was cached.
+    /// Returns a block, and whether it was cached in memory or in the disk cache.
     #[inline]
     pub(super) fn read_block(&self, pointer: Pointer, access: Access) -> Result<(Block, bool)> {
         if let Some(block) = self.get_cached(pointer, access) {
             return Ok((block, true));
         }
-        let block = self.load(pointer, access, |frame, size| Block::parse(size, |out| decompress(frame, out)))?;
+        let (block, is_cached) =
+            self.load(pointer, access, |frame, size| Block::parse(size, |out| decompress(frame, out)))?;
         if access != Access::Bypass {
             self.extents.local.cache.insert((self.number, pointer.number), Cached::Entries(block.clone()));
         }
-        Ok((block, false))
+        Ok((block, is_cached))
     }
 
     #[inline]
@@ -255,32 +263,39 @@ impl File {
         if let Some(Cached::Filter(filter)) = cache.get(&id) {
             return Ok(filter);
         }
-        let filter = Arc::new(self.load(pointer, Access::Search, |frame, size_bytes| {
-            let mut bits = vec![0; size_bytes];
-            decompress(frame, &mut bits).and_then(|()| Filter::from_bytes(&bits))
-        })?);
+        let filter = Arc::new(
+            self.load(pointer, Access::Search, |frame, size_bytes| {
+                let mut bits = vec![0; size_bytes];
+                decompress(frame, &mut bits).and_then(|()| Filter::from_bytes(&bits))
+            })?
+            .0,
+        );
         cache.insert(id, Cached::Filter(filter.clone()));
         Ok(filter)
     }
 
-    /// Reads and decrypts a block, and passes its zstd frame and its plain size to `parse`.
     #[cold]
-    fn load<T>(&self, pointer: Pointer, access: Access, parse: impl FnOnce(&[u8], usize) -> Option<T>) -> Result<T> {
-        let (local, offset, plain_bytes) = (&self.extents.local, pointer.offset.into(), pointer.plain_bytes as usize);
-        let mut sealed = self.extents.read(offset, pointer.stored_bytes as usize, access != Access::Search)?;
+    fn load<T>(
+        &self,
+        pointer: Pointer,
+        access: Access,
+        parse: impl Fn(&[u8], usize) -> Option<T>,
+    ) -> Result<(T, bool)> {
+        let found = self.read_sealed(pointer, access, parse)?;
         if access != Access::Bypass {
             PAGES_READ.set(PAGES_READ.get() + 1);
-            local.blocks_read.fetch_add(1, Relaxed);
+            self.extents.local.blocks_read.fetch_add(1, Relaxed);
         }
-        let key = self.key.get_or_init(|| local.secret.derive(KEY_PURPOSE, &self.descriptor.salt));
-        let frame = key.open(offset, &mut sealed).filter(|_| plain_bytes <= MAX_BLOCK_BYTES);
-        let parsed = frame.and_then(|frame| parse(frame, plain_bytes));
-        parsed.ok_or_else(|| Error::Storage(format!("block {} of a run is damaged", pointer.number)))
+        Ok(found)
     }
 }
 
 impl Drop for File {
     fn drop(&mut self) {
-        self.extents.local.note_dropped(self.number, self.descriptor.root.number.saturating_add(1));
+        self.extents.local.note_dropped(
+            self.descriptor.salt,
+            self.number,
+            self.descriptor.root.number.saturating_add(1),
+        );
     }
 }

@@ -3,127 +3,34 @@
 //! It has two headers, and then pages. A stored file consists of extents, which are ranges of pages. No page of the saved
 //! state is reused before the next save, and a save syncs the pages before it replaces the older header.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed, Ordering::SeqCst};
-use std::sync::{Arc, Mutex, RwLock};
+use std::sync::{Arc, Mutex, RwLock, Weak};
 
 use rustix::fs::Advice;
-use serde::{Deserialize, Serialize};
 
 use super::cache::{BlockCache, create_cache};
-use super::cipher::Secret;
+use super::cipher::{Salt, Secret};
 use super::disk::Disk;
+use super::disk_cache::DiskCache;
+use super::extents::{EXTENT_BYTES, Location, PAGE};
+use super::file::File;
 use super::header::{HEADER_BYTES, decode_header, encode_header};
-use super::page_waits::{must_not_wait, report_miss};
+use super::objects::Fetcher;
+use super::page_waits::{Waits, get_waits, report_miss};
 use super::space::Space;
 use crate::base::error::{Error, Result};
 
-/// Every extent of a file has this size, except for the last one.
-pub const EXTENT_BYTES: usize = if cfg!(test) { 2 * PAGE as usize } else { 128 << 10 };
-
-const PAGE: u64 = if cfg!(test) { 512 } else { 4096 };
 /// If the kernel still lacks a page after this many reads, its file system can't say what is cached.
 const MAX_FETCHES: usize = 8;
 /// The largest size of a file of a run, and the share 1/N of the store that such a file should have at most.
 const MAX_FILE_BYTES: u64 = if cfg!(test) { 16 << 10 } else { 64 << 20 };
 const FILE_DIVISOR: u64 = 16;
-/// One step of `read_ahead` has this many parts. The kernel may cut a larger request short.
-const PARTS_PER_STEP: u64 = 32;
-const PART_BYTES: u64 = 128 << 10;
-
-/// Says where a stored file is.
-#[derive(Clone, Default, Serialize, Deserialize)]
-pub struct Location {
-    pub size_bytes: u64,
-    first_pages: Vec<u64>,
-}
-
-impl Location {
-    /// Returns the parts of the local file that have a range of this one.
-    fn locate(&self, range: Range<u64>) -> impl Iterator<Item = Range<u64>> {
-        const EXTENT: u64 = EXTENT_BYTES as u64;
-        (range.start / EXTENT..range.end.div_ceil(EXTENT)).map(move |number| {
-            let (start, base) = (number * EXTENT, self.first_pages[number as usize] * PAGE);
-            base + range.start.saturating_sub(start)..base + (range.end - start).min(EXTENT)
-        })
-    }
-
-    fn list_pages(&self) -> impl Iterator<Item = Range<u64>> {
-        self.locate(0..self.size_bytes).map(|part| part.start / PAGE..part.end.div_ceil(PAGE))
-    }
-}
-
-/// A stored file. Its pages are free again when this is dropped.
-pub struct Extents {
-    pub local: Arc<LocalFile>,
-    pub location: Location,
-}
-
-impl Extents {
-    pub fn new(local: Arc<LocalFile>) -> Self {
-        Self { local, location: Location::default() }
-    }
-
-    /// Takes the pages of a file of the saved state.
-    pub fn claim(local: Arc<LocalFile>, location: Location) -> Result<Self> {
-        let end = local.size_bytes.load(SeqCst) / PAGE;
-        let is_whole = location.first_pages.len() as u64 == location.size_bytes.div_ceil(EXTENT_BYTES as u64);
-        let is_valid = is_whole && location.first_pages.iter().all(|&page| page < end) && {
-            let mut space = local.space.lock().unwrap();
-            location.list_pages().all(|pages| pages.end <= end && space.claim(pages))
-        };
-        if is_valid { Ok(Self { local, location }) } else { Err(Error::Storage("it lacks saved pages".into())) }
-    }
-
-    /// Appends whole extents, or the end of the file. `data` is padded to whole pages.
-    pub fn append(&mut self, data: &mut Vec<u8>) -> Result<()> {
-        let (local, end_bytes) = (&self.local, self.location.size_bytes + data.len() as u64);
-        // The kernel would have to read a page before it could overwrite a part of it.
-        data.resize(data.len().next_multiple_of(PAGE as usize), 0);
-        for part in data.chunks(EXTENT_BYTES) {
-            let limit = local.size_bytes.load(Relaxed).max(local.limit_bytes.load(Relaxed)) / PAGE;
-            let first = local.space.lock().unwrap().allocate(part.len() as u64 / PAGE, limit).ok_or(Error::Full)?;
-            self.location.first_pages.push(first);
-            self.location.size_bytes = end_bytes.min(self.location.size_bytes + part.len() as u64);
-            local.write(first * PAGE, part)?;
-        }
-        Ok(())
-    }
-
-    /// Reads a part of the file. A scan has the kernel read the following extent too.
-    pub fn read(&self, offset: u64, size_bytes: usize, is_scan: bool) -> Result<Vec<u8>> {
-        let (local, end) = (&self.local, offset + size_bytes as u64);
-        if end > self.location.size_bytes {
-            return Err(Error::Storage("a block is outside its file".into()));
-        }
-        let (mut data, mut filled) = (vec![0; size_bytes], 0);
-        for part in self.location.locate(offset..end) {
-            let out = &mut data[filled..][..(part.end - part.start) as usize];
-            filled += out.len();
-            if local.disk.try_read(part.start, out)? {
-                continue;
-            }
-            local.disk_waits.fetch_add(1, Relaxed);
-            if must_not_wait() && local.reports_misses.load(Relaxed) {
-                return Err(report_miss(local.clone(), self.location.locate(offset..end).collect()));
-            }
-            let ahead = offset..self.location.size_bytes.min(end + 2 * EXTENT_BYTES as u64);
-            for next in self.location.locate(ahead).filter(|_| is_scan) {
-                local.disk.advise(next.start, next.end - next.start, Advice::WillNeed);
-            }
-            local.disk.read(part.start, out)?;
-        }
-        Ok(data)
-    }
-}
-
-impl Drop for Extents {
-    fn drop(&mut self) {
-        let mut space = self.local.space.lock().unwrap();
-        self.location.list_pages().for_each(|pages| space.release(pages));
-    }
-}
+/// One step of `read_ahead` has this many reads. The kernel may cut a larger request short.
+const READS_PER_STEP: u64 = 32;
+const READ_BYTES: u64 = 128 << 10;
 
 pub struct LocalFile {
     disk: Box<dyn Disk>,
@@ -135,8 +42,12 @@ pub struct LocalFile {
     /// The running save writes slowly.
     spares_disk: AtomicBool,
     next_file_number: AtomicU64,
-    /// The numbers of the dropped files whose blocks may still be cached, and how many blocks they had.
-    dropped_files: Mutex<Vec<(u64, u32)>>,
+    /// The files of all runs, also of unfinished ones.
+    files: Mutex<BTreeMap<Salt, Weak<File>>>,
+    /// The dropped files whose blocks may still be cached, with their numbers and how many blocks they had.
+    dropped_files: Mutex<Vec<(Salt, u64, u32)>>,
+    pub disk_cache: DiskCache,
+    pub fetcher: Fetcher,
     pub(super) secret: Secret,
     pub(super) cache: BlockCache,
     pub size_bytes: AtomicU64,
@@ -144,6 +55,8 @@ pub struct LocalFile {
     pub limit_bytes: AtomicU64,
     /// Counts the blocks that were read for the cache.
     pub blocks_read: AtomicU64,
+    /// Counts those of them that came from the shared objects.
+    pub fetched_blocks: AtomicU64,
     pub written_bytes: AtomicU64,
     /// Counts the reads of pages that the kernel had not cached.
     pub disk_waits: AtomicU64,
@@ -163,7 +76,11 @@ impl LocalFile {
             saves: 0.into(),
             spares_disk: false.into(),
             next_file_number: 0.into(),
+            files: Mutex::default(),
             dropped_files: Mutex::default(),
+            disk_cache: DiskCache::default(),
+            fetcher: Fetcher::default(),
+            fetched_blocks: 0.into(),
             secret,
             cache: create_cache(cache_bytes),
             limit_bytes: limit_bytes.into(),
@@ -172,6 +89,75 @@ impl LocalFile {
             disk_waits: 0.into(),
             reports_misses: true.into(),
         }))
+    }
+
+    /// Takes all pages of a saved location, or none.
+    pub(super) fn claim(&self, location: &Location) -> bool {
+        let end = self.size_bytes.load(SeqCst) / PAGE;
+        let is_whole = location.first_pages.len() as u64 == location.size_bytes.div_ceil(EXTENT_BYTES as u64);
+        if !is_whole || location.first_pages.iter().any(|&page| page >= end) {
+            return false;
+        }
+        let mut space = self.space.lock().unwrap();
+        let count = location.list_pages().take_while(|pages| pages.end <= end && space.claim(pages.clone())).count();
+        if count < location.first_pages.len() {
+            location.list_pages().take(count).for_each(|pages| space.release(pages));
+        }
+        count == location.first_pages.len()
+    }
+
+    pub(super) fn release(&self, location: &Location) {
+        let mut space = self.space.lock().unwrap();
+        location.list_pages().for_each(|pages| space.release(pages));
+    }
+
+    /// Appends whole extents, or the end of a file. `data` is padded to whole pages.
+    pub(super) fn append(&self, location: &mut Location, data: &mut Vec<u8>) -> Result<()> {
+        let end_bytes = location.size_bytes + data.len() as u64;
+        // The kernel would have to read a page before it could overwrite a part of it.
+        data.resize(data.len().next_multiple_of(PAGE as usize), 0);
+        for part in data.chunks(EXTENT_BYTES) {
+            let first = self.allocate(part.len() as u64 / PAGE)?;
+            location.first_pages.push(first);
+            location.size_bytes = end_bytes.min(location.size_bytes + part.len() as u64);
+            self.write(first * PAGE, part)?;
+        }
+        Ok(())
+    }
+
+    fn allocate(&self, count: u64) -> Result<u64> {
+        loop {
+            let limit = self.size_bytes.load(Relaxed).max(self.limit_bytes.load(Relaxed)) / PAGE;
+            let first = self.space.lock().unwrap().allocate(count, limit);
+            if first.is_some() || !self.disk_cache.evict(self) {
+                return first.ok_or(Error::Full);
+            }
+        }
+    }
+
+    /// Reads a range of a stored file. A scan has the kernel read the following extent too.
+    pub(super) fn read(self: &Arc<Self>, location: &Location, range: Range<u64>, is_scan: bool) -> Result<Vec<u8>> {
+        if range.end > location.size_bytes {
+            return Err(Error::Storage("a block is outside its file".into()));
+        }
+        let (mut data, mut filled) = (vec![0; (range.end - range.start) as usize], 0);
+        for part in location.locate(range.clone()) {
+            let out = &mut data[filled..][..(part.end - part.start) as usize];
+            filled += out.len();
+            if self.disk.try_read(part.start, out)? {
+                continue;
+            }
+            self.disk_waits.fetch_add(1, Relaxed);
+            if get_waits() == Waits::Never && self.reports_misses.load(Relaxed) {
+                return Err(report_miss(self.clone(), location.locate(range).collect()));
+            }
+            let ahead = range.start..location.size_bytes.min(range.end + 2 * EXTENT_BYTES as u64);
+            for next in location.locate(ahead).filter(|_| is_scan) {
+                self.disk.advise(next.start, next.end - next.start, Advice::WillNeed);
+            }
+            self.disk.read(part.start, out)?;
+        }
+        Ok(data)
     }
 
     /// Returns the content of the newer of the two headers that is intact.
@@ -247,8 +233,10 @@ impl LocalFile {
         Ok(())
     }
 
+    /// Leaves out the disk cache, which yields its pages.
     pub fn measure_used_bytes(&self) -> u64 {
-        self.space.lock().unwrap().used_pages * PAGE
+        let used_pages = self.space.lock().unwrap().used_pages;
+        (used_pages * PAGE).saturating_sub(self.disk_cache.size_bytes())
     }
 
     /// Returns how much more the file can take, in its free pages and by growing.
@@ -275,14 +263,33 @@ impl LocalFile {
         self.next_file_number.fetch_add(1, Relaxed)
     }
 
+    pub(super) fn register(&self, file: File) -> Arc<File> {
+        let file = Arc::new(file);
+        self.files.lock().unwrap().insert(file.descriptor.salt, Arc::downgrade(&file));
+        file
+    }
+
+    pub fn find_file(&self, salt: &Salt) -> Option<Arc<File>> {
+        self.files.lock().unwrap().get(salt)?.upgrade()
+    }
+
+    pub fn list_files(&self) -> Vec<Arc<File>> {
+        self.files.lock().unwrap().values().filter_map(Weak::upgrade).collect()
+    }
+
     /// Leaves the eviction of a file's blocks to `evict_dropped`, because a statement's thread may drop the file.
-    pub(super) fn note_dropped(&self, number: u64, blocks: u32) {
-        self.dropped_files.lock().unwrap().push((number, blocks));
+    pub(super) fn note_dropped(&self, salt: Salt, number: u64, blocks: u32) {
+        self.dropped_files.lock().unwrap().push((salt, number, blocks));
     }
 
     pub fn evict_dropped(&self) {
         let dropped = std::mem::take(&mut *self.dropped_files.lock().unwrap());
-        for (number, blocks) in dropped {
+        for (salt, number, blocks) in dropped {
+            let mut files = self.files.lock().unwrap();
+            if files.get(&salt).is_some_and(|file| file.strong_count() == 0) {
+                files.remove(&salt);
+            }
+            drop(files);
             (0..blocks).for_each(|block| drop(self.cache.remove(&(number, block))));
         }
     }
@@ -303,9 +310,9 @@ impl LocalFile {
 
     /// Has the kernel cache some of the file from `offset` on, and returns where to continue.
     pub fn read_ahead(&self, offset: u64) -> io::Result<u64> {
-        (0..PARTS_PER_STEP).for_each(|part| self.disk.advise(offset + part * PART_BYTES, PART_BYTES, Advice::WillNeed));
+        (0..READS_PER_STEP).for_each(|part| self.disk.advise(offset + part * READ_BYTES, READ_BYTES, Advice::WillNeed));
         // Waiting for the last page keeps the disk's queue short for commits.
-        let end = offset + PARTS_PER_STEP * PART_BYTES;
+        let end = offset + READS_PER_STEP * READ_BYTES;
         match self.disk.read(end - 1, &mut [0]) {
             Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => Err(error),
             _ => Ok(end),

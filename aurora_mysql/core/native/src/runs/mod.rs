@@ -9,14 +9,20 @@ pub mod cipher;
 pub mod cold_disk;
 mod cursor;
 pub mod disk;
+mod disk_cache;
+pub mod extents;
 pub mod file;
 pub mod header;
 pub mod local_file;
 pub mod merge;
+pub mod objects;
 pub mod page_waits;
 pub mod policy;
+pub mod sealed_blocks;
 #[cfg(test)]
 pub mod simulated_disk;
+#[cfg(test)]
+pub mod simulated_objects;
 mod space;
 pub mod tree;
 pub mod writer;

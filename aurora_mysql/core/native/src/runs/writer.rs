@@ -7,10 +7,11 @@ use sbbf_rs_safe::Filter;
 use super::block::{BLOCK_BYTES, Block, BlockBuilder};
 use super::cache::Cached;
 use super::cipher::{Key, compress, generate_salt};
+use super::extents::{EXTENT_BYTES, Extents};
 use super::file::{
     Descriptor, FILE_VERSION, File, FilterKind, KEY_PURPOSE, MAX_BLOCK_BYTES, MAX_PINNED_BYTES, POINTER_BYTES, Pointer,
 };
-use super::local_file::{EXTENT_BYTES, Extents, LocalFile};
+use super::local_file::LocalFile;
 use crate::base::error::{Error, Result};
 use crate::base::ids::Lsn;
 
@@ -42,11 +43,19 @@ pub struct RunWriter {
     /// The plain size of the new ones among those.
     ended_bytes: u64,
     open: Option<FileWriter>,
+    /// See `File::open`.
+    is_private: bool,
 }
 
 impl RunWriter {
     pub fn new(local: Arc<LocalFile>, options: Options) -> Self {
-        Self { local, options, files: Vec::new(), ended_bytes: 0, open: None }
+        Self { local, options, files: Vec::new(), ended_bytes: 0, open: None, is_private: false }
+    }
+
+    /// Returns a writer for the files of a manifest.
+    pub fn for_manifest(local: Arc<LocalFile>) -> Self {
+        let options = Options { filter_kind: FilterKind::WholeKey, has_lsns: false, is_base: false };
+        Self { is_private: true, ..Self::new(local, options) }
     }
 
     /// Adds an entry. A block also goes to the cache if at least half of its entries are `is_hot`.
@@ -83,7 +92,7 @@ impl RunWriter {
 
     fn end_file(&mut self) -> Result<()> {
         self.ended_bytes = self.measure_untaken_bytes();
-        self.files.extend(self.open.take().map(FileWriter::finish).transpose()?.map(Arc::new));
+        self.files.extend(self.open.take().map(FileWriter::finish).transpose()?.map(|it| it.publish(self.is_private)));
         Ok(())
     }
 }
@@ -218,7 +227,7 @@ impl Output {
 
     fn write_plain(&mut self) -> Result<Pointer> {
         let start = self.unwritten.len();
-        let offset = u32::try_from(self.extents.location.size_bytes + start as u64).map_err(|_| TOO_LARGE)?;
+        let offset = u32::try_from(self.extents.size_bytes() + start as u64).map_err(|_| TOO_LARGE)?;
         if self.plain.len() > MAX_BLOCK_BYTES {
             return Err(TOO_LARGE);
         }

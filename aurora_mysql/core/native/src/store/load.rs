@@ -16,6 +16,7 @@ use super::{Store, Table};
 use crate::base::error::{Error, Result};
 use crate::base::ids::Lsn;
 use crate::runs::file::{Access, FilterKind};
+use crate::runs::page_waits::{Waits, run_in_background, run_with};
 use crate::runs::tree::{EVERYTHING, Effect, Run, Tree, Walk};
 use crate::runs::writer::{Options, RunWriter};
 use crate::runs::{NEWEST, OLDEST};
@@ -88,7 +89,7 @@ impl Filler {
     pub fn for_build(store: Arc<Store>, table: Arc<Table>, directory: PathBuf, lsn: Lsn) -> Result<Self> {
         // The memtable has no entries for the versions that an earlier definition wrote.
         let writing = store.write_lock.lock();
-        store.flush_table(&table, lsn, lsn)?;
+        run_in_background(|| store.flush_table(&table, lsn, lsn))?;
         let source = Source::Build(table.data.trees.copy_tree(0), table.data.memtable.read().unwrap().min_lsn);
         drop(writing);
         let mut filler = Self { source, ..Self::for_load(store, table, directory) };
@@ -120,6 +121,10 @@ impl Filler {
 
     /// Reads some of the table's rows for a build. Returns false when none is left.
     pub fn build(&mut self) -> Result<bool> {
+        run_in_background(|| self.read_rows())
+    }
+
+    fn read_rows(&mut self) -> Result<bool> {
         // The tree of a replaced definition may have records of a later shape.
         let (Source::Build(tree, lsn), true) = (&self.source, self.table.is_current()) else { return Ok(false) };
         let (start, mut read_bytes) = (std::mem::replace(&mut self.position, EVERYTHING.end.to_vec()), 0);
@@ -142,7 +147,7 @@ impl Filler {
         self.progress.collected.fetch_add(buffered.sum(), Relaxed);
         let mut runs = Vec::new();
         if let Source::Load(writer, count) = std::mem::replace(&mut self.source, Source::Finished) {
-            runs.push((0, self.finish_rows(*writer, count, after_part)?));
+            runs.push((0, run_in_background(|| self.finish_rows(*writer, count, after_part))?));
         }
         for pending in std::mem::take(&mut self.indexes) {
             let id = self.table.definition.get_index_id(pending.number);
@@ -298,12 +303,18 @@ impl Store {
         let (tree, mut read_bytes, mut next) =
             (table.data.trees.copy_tree(table.definition.get_index_id(number)), 0, None);
         let walk = Walk { range: start..EVERYTHING.end, backwards: false, lsn: NEWEST, access: Access::Scan };
-        tree.walk(&walk, |key, value| {
-            next = (read_bytes >= STEP_BYTES).then(|| key.to_vec());
-            read_bytes += key.len() + value.map_or(0, <[u8]>::len);
-            Result::Ok(next.is_none())
-        })?;
-        tree.prefetch_filters(&(start..next.as_deref().unwrap_or(EVERYTHING.end)))?;
-        Ok(next)
+        let read = || {
+            tree.walk(&walk, |key, value| {
+                next = (read_bytes >= STEP_BYTES).then(|| key.to_vec());
+                read_bytes += key.len() + value.map_or(0, <[u8]>::len);
+                Result::Ok(next.is_none())
+            })?;
+            tree.prefetch_filters(&(start..next.as_deref().unwrap_or(EVERYTHING.end)))
+        };
+        match run_with(Waits::ForDisk, read).0 {
+            // Only the blocks that are in use are worth a request.
+            Err(Error::Uncached | Error::Unavailable(_)) => Ok(None),
+            outcome => outcome.map(|()| next),
+        }
     }
 }

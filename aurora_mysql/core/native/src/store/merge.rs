@@ -9,6 +9,7 @@ use super::table::TableData;
 use super::{Store, Table};
 use crate::base::error::{Error, Result};
 use crate::runs::merge::{Conditions, Merge, STEP_BYTES};
+use crate::runs::page_waits::run_in_background;
 use crate::runs::policy::plan_merge;
 use crate::runs::tree::Tree;
 
@@ -58,8 +59,9 @@ impl Store {
         let (mut count, lacks_space) = (0, self.lacks_space());
         for table in self.list_unmerged_tables() {
             self.visit_trees(&table, |_, tree, conditions| {
-                let runs = conditions.measure_runs(tree, tree.runs.len());
-                count += plan_merge(&runs, true, Duration::MAX, lacks_space).map_or(0, |runs| runs.max(2) - 1);
+                let runs = conditions.measure_runs(tree, self.count_mergeable(tree));
+                let planned = plan_merge(&runs, runs.len() == tree.runs.len(), Duration::MAX, lacks_space);
+                count += planned.map_or(0, |runs| runs.max(2) - 1);
             });
         }
         count.max(self.merges.try_lock().map_or(0, |running| running.len()))
@@ -76,8 +78,8 @@ impl Store {
 
     /// Runs a flush, and then the merges that must not wait. If the file is full, this frees space and tries again.
     pub(super) fn flush_and_merge<T>(&self, tables: &[Arc<Table>], mut flush: impl FnMut() -> Result<T>) -> Result<T> {
-        let result = match flush() {
-            Err(Error::Full) => self.free_space().and_then(|()| flush()),
+        let result = match run_in_background(&mut flush) {
+            Err(Error::Full) => self.free_space().and_then(|()| run_in_background(flush)),
             result => result,
         }?;
         // Otherwise another thread is merging, and takes the small merges next.
@@ -90,7 +92,9 @@ impl Store {
         let min_room_bytes = MAX_MIN_ROOM_BYTES.min(self.file.limit_bytes.load(Relaxed) / MIN_ROOM_DIVISOR);
         // The next save frees the unfreed pages.
         let is_nearly_full = || self.file.measure_room_bytes() + self.measure_unfreed_bytes() < min_room_bytes;
-        while (is_nearly_full() || tables.iter().any(is_behind)) && self.merge(Duration::MAX)? {}
+        // An overflowing store needs its owner between the steps of a large merge.
+        let may_wait = !self.is_overflowing.load(SeqCst);
+        while may_wait && (is_nearly_full() || tables.iter().any(is_behind)) && self.merge(Duration::MAX)? {}
         Ok(result)
     }
 
@@ -119,7 +123,7 @@ impl Store {
                 return Ok(false);
             }
             done_bytes += FILE_COST_BYTES + next.merge.remaining_bytes;
-            match step(&mut next) {
+            match run_in_background(|| step(&mut next)) {
                 Ok(is_complete) => running.extend((!is_complete).then_some(next)),
                 // The inputs are intact, so the store continues with them.
                 Err(Error::Full) => return Ok(false),
@@ -147,9 +151,10 @@ impl Store {
                 let rest = running[running.partition_point(|it| (it.table.id, it.index) < id)..].iter();
                 let busy = rest.take_while(|it| (it.table.id, it.index) == id).filter_map(|it| it.merge.locate(tree));
                 let free_count = tree.runs.len().saturating_sub(usize::from(keeps_base && index == 0));
-                let mut runs = conditions.measure_runs(tree, busy.min().unwrap_or(free_count));
+                let free_count = busy.min().unwrap_or(free_count).min(self.count_mergeable(tree));
+                let mut runs = conditions.measure_runs(tree, free_count);
                 while let Some(count) = plan_merge(&runs, runs.len() == tree.runs.len(), quiet_time, lacks_space) {
-                    if conditions.estimate_extra_bytes(tree, count) < spare_bytes {
+                    if self.is_overflowing.load(SeqCst) || conditions.estimate_extra_bytes(tree, count) < spare_bytes {
                         let merge = Merge::new(self.file.clone(), tree, count, conditions);
                         let is_small = merge.remaining_bytes <= limits.max_bytes;
                         started.extend(is_small.then(|| RunningMerge { table: table.data.clone(), index, merge }));
@@ -174,8 +179,14 @@ impl Store {
         }
     }
 
+    /// Returns how many of the newest runs this instance may merge.
+    fn count_mergeable(&self, tree: &Tree) -> usize {
+        let may_fetch = self.merges_remote_files.load(SeqCst);
+        tree.runs.iter().take_while(|run| may_fetch || run.files.iter().all(|file| file.is_local())).count()
+    }
+
     fn lacks_space(&self) -> bool {
-        self.file.measure_room_bytes() < self.file.measure_used_bytes() / 2
+        !self.is_overflowing.load(SeqCst) && self.file.measure_room_bytes() < self.file.measure_used_bytes() / 2
     }
 
     fn choose_limits(&self, max_bytes: u64) -> Limits {

@@ -22,6 +22,9 @@ pub mod record;
 mod row_count;
 pub mod save;
 pub mod scan;
+pub mod share;
+#[cfg(test)]
+mod sharing_test;
 mod sorter;
 mod table;
 mod trees;
@@ -50,8 +53,10 @@ pub struct Store {
     write_lock: FairMutex<()>,
     save_lock: Mutex<()>,
     saved: Mutex<SavedFiles>,
-    /// Set before the saved state is erased to free its pages, and until the next save.
-    pub is_erased: AtomicBool,
+    /// The owner moves files to the shared objects when the local file fills up, so a merge of any size has room.
+    pub is_overflowing: AtomicBool,
+    /// Merges may fetch their inputs. Otherwise another instance merges those, or they are still being downloaded.
+    pub merges_remote_files: AtomicBool,
     /// Held during a step of a merge.
     merges: Mutex<Vec<RunningMerge>>,
     /// The tables for which a merge may be due, or become due without a write.
@@ -74,7 +79,8 @@ impl Store {
             write_lock: FairMutex::default(),
             save_lock: Mutex::default(),
             saved: Mutex::default(),
-            is_erased: false.into(),
+            is_overflowing: false.into(),
+            merges_remote_files: false.into(),
             merges: Mutex::default(),
             unmerged_tables: Mutex::default(),
             tables: Mutex::default(),
@@ -89,6 +95,7 @@ impl Store {
     /// Waits for the running save, and refuses later writes. Another store may then open the file.
     pub fn close(&self) {
         self.file.set_spares_disk(false);
+        self.file.fetcher.is_stopping.store(true, SeqCst);
         let _saving = self.save_lock.lock().unwrap();
         self.file.close();
     }

@@ -18,7 +18,10 @@ use crate::locks::model_test::Random;
 use crate::runs::NEWEST;
 use crate::runs::cipher::Secret;
 use crate::runs::disk::Disk;
+use crate::runs::objects::Objects;
+use crate::runs::page_waits::run_in_background;
 use crate::runs::simulated_disk::Simulated;
+use crate::runs::simulated_objects::SimulatedObjects;
 use crate::values::{Kind, Value, Values, key};
 
 const KEYS: usize = 600;
@@ -27,39 +30,44 @@ const PADDING: &[u8] = &[b'x'; 100];
 
 /// A table has a key, padding and some numbers, of which the last has an index.
 #[derive(Clone, Default, PartialEq, Debug)]
-struct Model {
-    lsn: u64,
-    numbers: usize,
+pub(super) struct Model {
+    pub lsn: u64,
+    pub numbers: usize,
     rows: BTreeMap<i128, Vec<i128>>,
 }
 
-fn make_schema(numbers: usize) -> Schema {
+pub(super) fn make_schema(numbers: usize) -> Schema {
     let kinds = [vec![Kind::Int, Kind::Text], vec![Kind::Int; numbers]].concat();
     let indexes = [0, numbers + 1].map(|position| vec![IndexPart::new(position, None)]);
     Schema { width: kinds.len(), kinds, derived: Vec::new(), indexes: indexes.into(), splitters: Vec::new() }
 }
 
 /// AURORA_MYSQL_FUZZ_SCALE multiplies the number of seeds.
-fn list_seeds(count: u64) -> impl Iterator<Item = Random> {
+pub(super) fn list_seeds(count: u64) -> impl Iterator<Item = Random> {
     let scale = std::env::var("AURORA_MYSQL_FUZZ_SCALE").map_or(1, |text| text.parse().expect("a number"));
     (0..count * scale).inspect(|seed| println!("seed {seed}")).map(Random)
 }
 
-struct Process {
-    store: Arc<Store>,
-    table: Arc<Table>,
-    model: Model,
+pub(super) struct Process {
+    pub store: Arc<Store>,
+    pub table: Arc<Table>,
+    pub model: Model,
     /// The states that open snapshots see, the oldest first.
-    snapshots: Vec<Model>,
+    pub snapshots: Vec<Model>,
     /// The states that the next process may find.
-    saved: Vec<Model>,
-    filler: Option<Filler>,
+    pub saved: Vec<Model>,
+    pub filler: Option<Filler>,
 }
 
 impl Process {
     fn open(disk: &Simulated, saved: &[Model]) -> Result<Self> {
+        Self::open_with(disk, saved, SimulatedObjects::default())
+    }
+
+    pub(super) fn open_with(disk: &Simulated, saved: &[Model], objects: impl Objects + 'static) -> Result<Self> {
         let is_new = disk.measure()? == 0;
         let store = Arc::new(Store::open(Box::new(disk.clone()), Secret(b"secret".into()), 32 << 10, 1 << 30)?);
+        store.file.fetcher.objects.get_or_init(|| Box::new(objects));
         let (table, model) = if is_new {
             (store.create_table(make_schema(1))?, Model { numbers: 1, ..Model::default() })
         } else {
@@ -83,7 +91,7 @@ impl Process {
     }
 
     /// Changes scattered rows, a few hot ones, or a range, which leaves some files of the other runs as they are.
-    fn commit(&mut self, random: &mut Random) -> Result<()> {
+    pub(super) fn commit(&mut self, random: &mut Random) -> Result<()> {
         let (horizon_lsn, mut writes) = (self.get_horizon_lsn(), Vec::new());
         let (first, width) = [(0, KEYS), (300, 3), (random.below(KEYS - 60), 60)][random.below(3)];
         let deleted_share = [1, 1, 1, 5][random.below(4)];
@@ -111,7 +119,7 @@ impl Process {
         })
     }
 
-    fn change(&mut self, random: &mut Random) -> Result<()> {
+    pub(super) fn change(&mut self, random: &mut Random) -> Result<()> {
         match random.below(8) {
             0..4 => self.commit(random),
             4 | 5 => self.store.flush(self.get_horizon_lsn(), random.below(2) == 0).map(drop),
@@ -178,14 +186,14 @@ impl Process {
         Ok(())
     }
 
-    fn save(&mut self) -> Result<()> {
+    pub(super) fn save(&mut self) -> Result<()> {
         self.saved.push(self.model.clone());
         assert!(self.store.save("", &[(self.table.clone(), self.model.lsn.to_le_bytes().into())], false)?);
         self.saved = vec![self.model.clone()];
         Ok(())
     }
 
-    fn run(&mut self, random: &mut Random, steps: usize) -> Result<()> {
+    pub(super) fn run(&mut self, random: &mut Random, steps: usize) -> Result<()> {
         (0..steps).try_for_each(|_| {
             match random.below(100) {
                 0..52 => self.change(random)?,
@@ -203,7 +211,11 @@ impl Process {
     }
 
     /// Reads all of each index, a range of it and some single keys, as a snapshot of `model` would.
-    fn check(&self, model: &Model, random: &mut Random) -> Result<()> {
+    pub(super) fn check(&self, model: &Model, random: &mut Random) -> Result<()> {
+        run_in_background(|| self.compare(model, random))
+    }
+
+    fn compare(&self, model: &Model, random: &mut Random) -> Result<()> {
         let encode = |index, number| {
             let mut key = Vec::new();
             self.table.schema().append_key(&mut key, index, [Value::Int(number)].into_iter()).map(|()| key)

@@ -5,16 +5,18 @@
 
 use std::cell::{Cell, RefCell};
 use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 
 use super::definition::Definition;
 use super::recent::Recent;
 use super::record::{IndexPart, Record, join_entry, split_entry};
 use super::scan::{KeyRange, MAX_RESULT_BYTES, ScanCost};
+use super::trees::Trees;
 use super::{Store, Table};
 use crate::base::error::{Error, Result};
 use crate::base::ids::Lsn;
-use crate::runs::page_waits;
+use crate::runs::page_waits::{self, Waits, fetch_together};
 use crate::runs::tree::Tree;
 use crate::values::key;
 
@@ -24,6 +26,9 @@ const MAX_ENTRIES: usize = 200_000;
 const MAX_TOMBSTONES: usize = 100_000;
 /// Searching this much of a record's keys takes as long as reading an entry.
 const RECORD_BYTES_PER_ENTRY: usize = 256;
+
+/// If a search of a secondary index must fetch a row, the rows of this many further entries are fetched with it.
+const FETCHED_AHEAD: usize = 15;
 
 /// Why a read has no result.
 pub enum Stop {
@@ -88,7 +93,11 @@ impl Store {
         if table.data.is_loading.load(SeqCst) {
             return Ok(None);
         }
-        let (trees, earlier_pages) = (table.data.trees.get(), page_waits::PAGES_READ.get());
+        let (mut trees, earlier_pages) = (table.data.trees.get(), page_waits::PAGES_READ.get());
+        if page_waits::get_waits() == Waits::ForOneFetch {
+            // No flush waits for a copy, so this read may miss rows. It only fills the caches.
+            trees = Arc::new(Trees::clone(&trees));
+        }
         run_read(|| {
             let mut recent = Recent { table, lsn, is_empty: false };
             // The lock's checks follow the trees, which then are all that this definition has.
@@ -201,12 +210,14 @@ impl Reader<'_> {
         backwards: bool,
         mut visit: impl FnMut(&Entry) -> Read<bool>,
     ) -> Read<bool> {
-        self.recent.merge(self.number, self.index, range, backwards, |bytes, _, stored| {
+        self.recent.merge(self.number, self.index, range.clone(), backwards, |bytes, _, stored| {
             let (index_key, key) = split_entry(bytes);
             self.count_entries(1)?;
             let Some(record) = self.recent.find_record(key)? else {
                 self.tombstones.update(|count| count + usize::from(stored.is_none()));
-                return Ok(stored.is_none() || visit(&Entry { bytes, key, content: Content::Unread })?);
+                let rest = if backwards { range.start..bytes } else { bytes..range.end };
+                let entry = Entry { bytes, key, content: Content::Unread };
+                return Ok(stored.is_none() || visit(&entry).inspect_err(|_| self.fetch_ahead(rest, backwards))?);
             };
             if self.definition.schema.get_splitter(self.number).is_some() {
                 self.count_entries(record.len() / RECORD_BYTES_PER_ENTRY)?;
@@ -214,6 +225,20 @@ impl Reader<'_> {
             let is_valid = self.definition.has_index_key(Record(&record), self.number, index_key);
             Ok(!is_valid || visit(&Entry { bytes, key, content: Content::Record(Record(&record)) })?)
         })
+    }
+
+    /// Adds the rows of the next entries to the fetch that a failed read is waiting for, if any.
+    #[cold]
+    fn fetch_ahead(&self, range: Range<&[u8]>, backwards: bool) {
+        let mut keys = Vec::new();
+        fetch_together(|| {
+            // The repeated read meets any error again.
+            drop(self.recent.merge(self.number, self.index, range, backwards, |bytes, _, _| {
+                keys.push(split_entry(bytes).1.to_vec());
+                Ok(keys.len() < FETCHED_AHEAD)
+            }));
+        });
+        keys.iter().for_each(|key| fetch_together(|| drop(self.rows.get(key, self.recent.lsn))));
     }
 
     /// Computes the entries of an unbuilt index from the rows that the longer index finds.

@@ -4,8 +4,6 @@
 //! old snapshot can't hold it back. A saved table has every commit up to the LSN that Python has noted for it, and may have
 //! rows of commits up to the store's position. Applying those commits again is harmless.
 
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, Mutex, Once, Weak};
 
@@ -19,11 +17,12 @@ use super::{Store, Table};
 use crate::base::error::{Error, Result};
 use crate::base::ids::Lsn;
 use crate::context::panics;
-use crate::runs::cipher::Salt;
+use crate::runs::extents::{Extents, Location};
 use crate::runs::file::{Access, Descriptor, File, FilterKind};
-use crate::runs::local_file::{Extents, LocalFile, Location};
+use crate::runs::local_file::LocalFile;
+use crate::runs::page_waits::{Waits, run_with};
 use crate::runs::tree::{Effect, Run, Tree, Walk};
-use crate::runs::writer::{Options, RunWriter};
+use crate::runs::writer::RunWriter;
 use crate::runs::{NEWEST, OLDEST};
 
 /// Identifies a commit, and with it the history up to there.
@@ -33,7 +32,14 @@ pub struct Position {
     pub commit_time_us: u64,
 }
 
-type StoredFiles = Vec<(Descriptor, Location)>;
+#[derive(Serialize, Deserialize)]
+pub(super) struct StoredFile {
+    pub descriptor: Descriptor,
+    pub location: Location,
+    pub is_shared: bool,
+}
+
+type StoredFiles = Vec<StoredFile>;
 
 /// It is the only value in a run of its own, which the header names.
 #[derive(Serialize, Deserialize)]
@@ -43,6 +49,16 @@ struct Manifest {
     tables: Vec<StoredTable>,
     /// A run of the memtables' records, under their tables' numbers and their primary keys.
     recent: StoredFiles,
+    /// The segments of the disk cache.
+    cached: Vec<Location>,
+}
+
+pub(super) struct OpenedManifest {
+    volume: String,
+    pub position: Position,
+    pub tables: Vec<SavedTable>,
+    cached: Vec<Location>,
+    files: SavedFiles,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -83,6 +99,36 @@ impl Store {
     fn try_save(&self, volume: &str, tables: &[(Arc<Table>, Vec<u8>)], spares_disk: bool) -> Result<bool> {
         let _saving = self.save_lock.lock().unwrap();
         self.file.set_spares_disk(spares_disk);
+        self.file.disk_cache.write(&self.file, !spares_disk)?;
+        let mut kept = SavedFiles::default();
+        let written = self.write_manifest(volume, tables, self.file.disk_cache.describe(), |file| {
+            let is_private = self.file.find_file(&file.descriptor.salt).is_none();
+            if is_private { &mut kept.private } else { &mut kept.trees }.push(file.extents.clone());
+            let (descriptor, location) = (file.descriptor.clone(), file.extents.describe());
+            StoredFile { descriptor, location, is_shared: file.is_shared.load(SeqCst) }
+        })?;
+        let Some(header) = written.map(|root| encode(&root)) else { return Ok(false) };
+        // During a merge, two runs may have the same file.
+        kept.trees.sort_by_key(Arc::as_ptr);
+        kept.trees.dedup_by(|one, other| Arc::ptr_eq(one, other));
+        if let Err(error) = self.file.save(&header) {
+            // The file may have either state.
+            self.saved.lock().unwrap().private.extend(kept.trees.into_iter().chain(kept.private));
+            return Err(error);
+        }
+        *self.saved.lock().unwrap() = kept;
+        self.file.shrink()?;
+        Ok(true)
+    }
+
+    /// Writes the manifest of `tables`, and returns its own files, unless one of the tables has got a new definition.
+    pub(super) fn write_manifest(
+        &self,
+        volume: &str,
+        tables: &[(Arc<Table>, Vec<u8>)],
+        cached: Vec<Location>,
+        mut describe: impl FnMut(&Arc<File>) -> StoredFile,
+    ) -> Result<Option<StoredFiles>> {
         let writing = self.write_lock.lock();
         let mut tables: Vec<_> = tables.iter().filter(|(table, _)| !table.data.is_dropped.load(SeqCst)).collect();
         tables.sort_by_key(|(table, _)| table.data.id);
@@ -90,43 +136,26 @@ impl Store {
         // These two follow the records, so that they cover all of them.
         let position = *self.position.lock().unwrap();
         if !tables.iter().all(|(table, _)| table.is_current()) {
-            return Ok(false);
+            return Ok(None);
         }
-        let mut kept = SavedFiles::default();
-        let stored = tables.iter().map(|(table, note)| describe_table(table, note, &mut kept.trees)).collect();
+        let stored = tables.iter().map(|(table, note)| describe_table(table, note, &mut describe)).collect();
         drop(writing);
-        // During a merge, two runs may have the same file.
-        kept.trees.sort_by_key(Arc::as_ptr);
-        kept.trees.dedup_by(|one, other| Arc::ptr_eq(one, other));
-        let mut writer = self.open_private_writer();
+        let mut writer = RunWriter::for_manifest(self.file.clone());
         for ((table, _), versions) in tables.iter().zip(recent) {
             for (key, version) in versions {
                 writer.push(&[&table.data.id.to_be_bytes(), &*key].concat(), OLDEST, Some(&version.record), false)?;
             }
         }
-        let recent = describe_files(&writer.take_files()?, &mut kept.private);
-        writer.push(
-            &[],
-            OLDEST,
-            Some(&encode(&Manifest { volume: volume.into(), position, tables: stored, recent })),
-            false,
-        )?;
-        let header = encode(&describe_files(&writer.take_files()?, &mut kept.private));
-        if let Err(error) = self.file.save(&header) {
-            // The file may have either state.
-            self.saved.lock().unwrap().private.extend(kept.trees.into_iter().chain(kept.private));
-            return Err(error);
-        }
-        *self.saved.lock().unwrap() = kept;
-        self.is_erased.store(false, SeqCst);
-        self.file.shrink()?;
-        Ok(true)
+        let recent = writer.take_files()?.iter().map(&mut describe).collect();
+        let manifest = Manifest { volume: volume.into(), position, tables: stored, recent, cached };
+        writer.push(&[], OLDEST, Some(&encode(&manifest)), false)?;
+        Ok(Some(writer.take_files()?.iter().map(describe).collect()))
     }
 
     /// Returns the size of the replaced files that the saved state has, which the next save frees.
     pub fn measure_unfreed_bytes(&self) -> u64 {
         let saved = self.saved.lock().unwrap();
-        saved.trees.iter().filter(|it| Arc::strong_count(it) == 1).map(|extents| extents.location.size_bytes).sum()
+        saved.trees.iter().filter(|it| Arc::strong_count(it) == 1).map(|extents| extents.size_bytes()).sum()
     }
 
     /// Erases the saved state if it has replaced files, and returns whether it had. A crash then loses the store.
@@ -135,7 +164,6 @@ impl Store {
         let _saving = self.save_lock.lock().unwrap();
         let frees_pages = self.measure_unfreed_bytes() > 0;
         if frees_pages {
-            self.is_erased.store(true, SeqCst);
             self.file.erase_saved_state()?;
             *self.saved.lock().unwrap() = SavedFiles::default();
             self.merge_steps.fetch_add(1, SeqCst);
@@ -152,56 +180,59 @@ impl Store {
         Ok(())
     }
 
-    fn open_private_writer(&self) -> RunWriter {
-        RunWriter::new(
-            self.file.clone(),
-            Options { filter_kind: FilterKind::WholeKey, has_lsns: false, is_base: false },
-        )
-    }
-
     /// Returns the volume and the tables of the saved state, and continues at its position.
     pub fn read_saved(&self) -> Result<(String, Vec<SavedTable>)> {
-        // During a merge, two runs may have the same file.
-        let mut opened = BTreeMap::<Salt, Arc<File>>::new();
-        let mut open_run = |stored: StoredFiles, effect| {
-            let open = |(descriptor, location): (Descriptor, _)| match opened.entry(descriptor.salt) {
-                Entry::Occupied(known) => Ok(known.get().clone()),
-                Entry::Vacant(new) => {
-                    let file = File::open(descriptor, Extents::claim(self.file.clone(), location)?)?;
-                    self.saved.lock().unwrap().trees.push(file.extents.clone());
-                    Ok(new.insert(Arc::new(file)).clone())
+        let opened = self.open_manifest(decode(&self.file.read_header()?)?)?;
+        self.file.disk_cache.claim(&self.file, opened.cached);
+        *self.saved.lock().unwrap() = opened.files;
+        *self.position.lock().unwrap() = opened.position;
+        Ok((opened.volume, opened.tables))
+    }
+
+    pub(super) fn open_manifest(&self, root: StoredFiles) -> Result<OpenedManifest> {
+        let mut kept = SavedFiles::default();
+        let mut open_run = |stored: StoredFiles, effect, is_private| {
+            let open = |StoredFile { descriptor, location, is_shared }| {
+                let known = self.file.find_file(&descriptor.salt);
+                let is_new = known.is_none();
+                let open = || File::open(descriptor, Extents::claim(self.file.clone(), location), is_private);
+                let file = known.map_or_else(open, Ok)?;
+                if !is_shared && !file.is_local() {
+                    return Err(Error::Storage("it lacks saved pages".into()));
                 }
+                file.is_shared.fetch_or(is_shared, SeqCst);
+                if is_private { &mut kept.private } else { &mut kept.trees }
+                    .extend(is_new.then(|| file.extents.clone()));
+                Ok(file)
             };
             Result::Ok(Run::new(stored.into_iter().map(open).collect::<Result<_>>()?, effect))
         };
         let make_tree = |run| Tree { runs: vec![run], filter_kind: FilterKind::WholeKey };
-        let root = make_tree(open_run(decode(&self.file.read_header()?)?, Effect::default())?);
-        let manifest: Manifest = decode(root.get(&[], NEWEST)?.as_ref().map_or(&[], |found| found.get_value()))?;
-        let (recent, mut tables) = (make_tree(open_run(manifest.recent, Effect::default())?), Vec::new());
-        let mut saved = self.saved.lock().unwrap();
-        saved.private = std::mem::take(&mut saved.trees);
-        drop(saved);
-        for StoredTable { id, history, note, runs } in manifest.tables {
+        let root = make_tree(open_run(root, Effect::default(), true)?);
+        let Manifest { volume, position, tables: stored, recent, cached } =
+            decode(root.get(&[], NEWEST)?.as_ref().map_or(&[], |found| found.get_value()))?;
+        let (recent, mut tables) = (make_tree(open_run(recent, Effect::default(), true)?), Vec::new());
+        for StoredTable { id, history, note, runs } in stored {
             let mut trees = Trees::default();
             for (index, effect, files) in runs {
-                trees.get_mut(index).runs.push(open_run(files, effect)?);
+                trees.get_mut(index).runs.push(open_run(files, effect, false)?);
             }
-            self.next_table_id.fetch_max(id + 1, SeqCst);
             tables.push(SavedTable { id, history, trees, recent: recent.clone(), note });
         }
-        *self.position.lock().unwrap() = manifest.position;
-        Ok((manifest.volume, tables))
+        Ok(OpenedManifest { volume, position, tables, cached, files: kept })
     }
 
     /// Opens a saved table. `finish_load` must say which snapshots may read it.
     pub fn open_table(&self, saved: &SavedTable, schema: Schema) -> Result<Arc<Table>> {
         let (start, end, mut writes) = (saved.id.to_be_bytes(), (saved.id + 1).to_be_bytes(), Vec::new());
         let walk = Walk { range: &start..&end, backwards: false, lsn: NEWEST, access: Access::Bypass };
-        saved.recent.walk(&walk, |key, record| {
+        let visit = |key: &[u8], record: Option<&[u8]>| {
             writes.extend(record.map(|record| (key[start.len()..].into(), record.into())));
             Result::Ok(true)
-        })?;
-        let table = Table::new(saved.id, Definition::new(schema, saved.history.clone())?, false);
+        };
+        run_with(Waits::ForOneFetch, || saved.recent.walk(&walk, visit)).0?;
+        let definition = Definition::new(schema, saved.history.clone())?;
+        let table = Table::new(self.next_table_id.fetch_add(1, SeqCst), definition, false);
         // The snapshots for which the runs have kept old versions have ended with their process.
         let runs = saved.trees.0.values().flat_map(|tree| &tree.runs);
         table.raise_min_lsn(runs.map(|run| run.find_last_lsn()).max().unwrap_or_default());
@@ -231,23 +262,17 @@ impl Store {
     }
 }
 
-/// Adds the table's files to `kept`, which keeps their pages from being reused.
-fn describe_table(table: &Table, note: &[u8], kept: &mut Vec<Arc<Extents>>) -> StoredTable {
+fn describe_table(table: &Table, note: &[u8], describe: &mut impl FnMut(&Arc<File>) -> StoredFile) -> StoredTable {
     let trees = table.data.trees.get();
     let runs = table.definition.list_index_ids().flat_map(|id| trees.get(id).runs.iter().map(move |run| (id, run)));
-    let runs = runs.map(|(id, run)| (id, run.effect, describe_files(&run.files, kept))).collect();
+    let runs = runs.map(|(id, run)| (id, run.effect, run.files.iter().map(&mut *describe).collect())).collect();
     StoredTable { id: table.data.id, history: table.describe(), note: note.to_vec(), runs }
 }
 
-fn describe_files(files: &[Arc<File>], kept: &mut Vec<Arc<Extents>>) -> StoredFiles {
-    kept.extend(files.iter().map(|file| file.extents.clone()));
-    files.iter().map(|file| (file.descriptor.clone(), file.extents.location.clone())).collect()
-}
-
-fn encode(value: &impl Serialize) -> Vec<u8> {
+pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
     postcard::to_allocvec(value).expect("a manifest has only types with a known length")
 }
 
-fn decode<T: DeserializeOwned>(data: &[u8]) -> Result<T> {
+pub(super) fn decode<T: DeserializeOwned>(data: &[u8]) -> Result<T> {
     postcard::from_bytes(data).map_err(|error| Error::Storage(format!("its manifest is damaged: {error}")))
 }
