@@ -200,10 +200,10 @@ class Checkpointer:
             await self._stop_continuing()
             now_us = time.time_ns() // 1000
             new = dataclasses.replace(new, created_us=now_us, proved=is_proved, checked=not is_proved, runs=runs)
+            if self._shared is not None and runs is not None:
+                self._shared.record_checkpoint(lsn, is_own=True)
             await asyncio.to_thread(store.publish, new)
         await asyncio.to_thread(self._file.record_checkpoint, lsn)
-        if self._shared is not None and runs is not None:
-            self._shared.record_checkpoint(lsn, is_own=True)
         text = "checkpoint at LSN %d, %d bytes, %d new chunks, %s, took %.1f s"
         how = "proved" if new.proved else "checked"
         log.info(text, lsn, new.size_bytes, len(changed), how, time.monotonic() - began_s)

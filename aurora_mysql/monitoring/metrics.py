@@ -136,6 +136,10 @@ def collect_engine(engine: Engine) -> Sequence[Family]:
         ),
         gauge("cache_file_bytes", rows.file.size_bytes, "Size of the row store's file."),
         counter("cache_file_reads", rows.file.reads, "Pages read from the row store's file."),
+        counter("row_store_fetched_blocks", rows.file.fetches.blocks, "Those pages that came from the chunk store."),
+        counter("row_store_fetches", rows.file.fetches.requests, "The row store's requests to the chunk store."),
+        counter("row_store_fetched_bytes", rows.file.fetches.size_bytes, "The bytes of those requests."),
+        gauge("row_store_unmerged_runs", rows.file.unmerged_runs, "Runs that wait for a merge."),
         gauge(
             "database_file_bytes", blocks.size(), "Size of the DuckDB file, including the blocks that aren't cached."
         ),

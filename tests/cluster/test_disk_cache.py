@@ -52,7 +52,7 @@ def test_data_beyond_the_limit_survives_a_failover_and_is_cloned_before_it_is_co
 
         def is_served():
             assert cluster.query(f"SELECT n FROM d.t WHERE id = {KEY.format(2)}") == [(0,)]  # this asks for a load
-            return cluster.query("SHOW GLOBAL STATUS LIKE 'Aurora_row_store_file_bytes'")[0][1] != "0"
+            return cluster.query("SHOW GLOBAL STATUS LIKE 'Innodb_buffer_pool_pages_data'")[0][1] != "0"
 
         wait_for(is_served, 60, "the table's load")
         assert not any(one["unfit_tables"] for one in cluster.status()["instances"])

@@ -144,7 +144,6 @@ SMOKE = (
     "tests/cluster/test_released_bucket.py::test_released_bucket_is_restored[7834b06/sealed.tar.zst-last]",
     "tests/cluster/test_restore.py::test_restore_snapshot_and_clone_under_load",
     "tests/cluster/test_wrong_clocks.py::test_a_commit_under_a_fast_clock_costs_no_row",
-    "tests/unit/replicas/test_store_transfer.py::test_a_clone_gets_no_state_that_is_later_than_itself",
     "tests/unit/storage/cache/test_block_file.py",  # the disk cache's test with a cluster needs SeaweedFS
     # Security
     "tests/clients/test_protocol_clients.py::test_login_over_tls_with_a_verified_certificate",

@@ -133,7 +133,7 @@ def format_status(document: StatusDocument) -> str:
         text = f"after {pause['delay_s']:g} s{reasons}" if pause["state"] == "active" else pause["state"]
         lines.append(_format_field("auto-pause", text))
     lines += ["", *_format_instances(document["instances"], endpoints["instances"])]
-    lines += _format_unfit_tables(document["instances"])
+    lines += [*_format_caches(document["instances"]), *_format_unfit_tables(document["instances"])]
     if "machines" in document:
         lines += ["", *format_machines(document["machines"])]
     if (volume := document["volume"]) is not None:
@@ -169,6 +169,15 @@ def _format_instances(instances: Sequence[InstanceStatus], addresses: Mapping[st
             for item in instances
         ]
     )
+
+
+def _format_caches(instances: Sequence[InstanceStatus]) -> list[str]:
+    return [
+        f"{item['id']} has found {cache['hit_percent']:g}% of the row store's blocks on its disk, and has made"
+        f" {_pluralize(cache['fetches'], 'request')} for the others; runs to merge: {cache['unmerged_runs']}"
+        for item in instances
+        if (cache := item.get("row_store_cache")) and cache["hit_percent"] is not None and cache["hit_percent"] < 100
+    ]
 
 
 def _format_unfit_tables(instances: Sequence[InstanceStatus]) -> list[str]:

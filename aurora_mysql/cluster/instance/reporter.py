@@ -101,7 +101,8 @@ class InstanceReporter:
         engine, warm_up = self._instance.started_engine, self._instance.warm_up
         if engine is None or warm_up is None:
             return {"warm_percent": 0.0, "is_warm": False}
-        warming = engine.row_store.warming
+        warming, file = engine.row_store.warming, engine.row_store.file
+        reads, fetches = file.reads, file.fetches
         return {
             "memory": engine.options.list_memory_shares(),
             "warm_percent": warming.percent,
@@ -109,5 +110,10 @@ class InstanceReporter:
             "row_store": warming.activity.value,
             "has_tables": warming.has_tables,
             "unfit_tables": [{"table": name, "limit": limit} for name, limit in engine.row_store.unfit.report],
+            "row_store_cache": {
+                "hit_percent": round(100 * (1 - fetches.blocks / reads), 1) if reads else None,
+                "fetches": fetches.requests,
+                "unmerged_runs": file.unmerged_runs,
+            },
             "is_overdue": warm_up.is_overdue,
         }

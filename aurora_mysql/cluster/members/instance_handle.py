@@ -255,6 +255,7 @@ class InstanceHandle:
             "is_warm": self.is_warm and self.is_serving,
             "row_store": activity,
             "has_tables": self.has_tables,
+            "row_store_cache": self.heartbeat.get("row_store_cache"),
             "unfit_tables": self.heartbeat.get("unfit_tables", []),
             "checkpoint_hold": self.heartbeat.get("checkpoint_hold"),
             "discarded": self.heartbeat.get("discarded", []),

@@ -23,6 +23,14 @@ if TYPE_CHECKING:  # the supervisor must not load these modules
     from aurora_mysql.storage.quorum.membership import LayoutDocument
 
 
+class DiskCacheReport(TypedDict):
+    """These figures count from the start of the process. `hit_percent` is None until the row store has read a block."""
+
+    hit_percent: float | None
+    fetches: int
+    unmerged_runs: int
+
+
 class CacheReport(TypedDict, total=False):
     """The state of the instance's memory and of its row store."""
 
@@ -32,6 +40,7 @@ class CacheReport(TypedDict, total=False):
     row_store: str
     has_tables: bool
     unfit_tables: Sequence[UnfitTable]
+    row_store_cache: DiskCacheReport
     is_overdue: bool
 
 

@@ -82,6 +82,7 @@ class InstanceStatus(InstanceSummary, total=False):
     row_store: str | None
     has_tables: bool
     unfit_tables: Sequence[UnfitTable]
+    row_store_cache: DiskCacheReport | None
     checkpoint_hold: CheckpointHold | None
     #: What keeps its logs from being written, retained or exported.
     log_problems: Sequence[str]

@@ -10,10 +10,11 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from aurora_mysql.catalog.model import Table
-from aurora_mysql.core._native import Execution, PacketEncoder
+from aurora_mysql.core._native import Execution, MissedPages, PacketEncoder
 from aurora_mysql.engine.client_session import note_duckdb_reason
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.rowstore.lookup import NotLoadedError, TableView
+from aurora_mysql.engine.rowstore.page_waits import fetch_pages
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.large_writes import require_in_row_store
 from aurora_mysql.engine.transaction.read_view import hold_view, may_have_mixed_states
@@ -103,6 +104,11 @@ class RowRun:
         while request is not None:
             target, arguments = request
             if target is PAUSE:
+                # A worker thread waits for the disk, but not for the chunk store.
+                if isinstance(pages := next(iter(arguments), None), MissedPages) and pages.is_remote:
+                    await fetch_pages(tx.engine.executor, pages, self.ctx)
+                    request = attempt.step()
+                    continue
                 request = await attempt.step_on_worker()
                 continue
             if isinstance(target, Table):

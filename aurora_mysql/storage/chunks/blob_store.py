@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Protocol
 
 from aurora_mysql.network.roster import ZONE_QUORUM
+from aurora_mysql.storage.chunks.codec import is_part
 from aurora_mysql.util import path_checks
 from aurora_mysql.util.durable_files import sync_directory, write_durably
 
@@ -26,7 +27,7 @@ ARCHIVE_PREFIX = "redo"
 BACKUP_PREFIXES = ("checkpoints", "snapshots", ARCHIVE_PREFIX, "chunks")
 #: An empty object with this suffix says that the object without it was read, and was damaged.
 DAMAGED_SUFFIX = ".damaged"
-#: Archived redo leaves this share of a disk free, up to the maximum, so that it never stops the commits on that disk.
+#: Archived redo and runs leave this share of a disk free, up to the maximum, so that they never stop its commits.
 _RESERVED_SHARE, _MAX_RESERVED_BYTES = 0.1, 8 << 30
 
 
@@ -120,7 +121,7 @@ class LocalBlobStore:
         return path_checks.exists(self._root / name)
 
     def write(self, name: str, data: bytes) -> None:
-        if name.startswith(f"{ARCHIVE_PREFIX}/"):
+        if name.startswith(f"{ARCHIVE_PREFIX}/") or is_part(data):
             self._root.mkdir(parents=True, exist_ok=True)
             usage = shutil.disk_usage(self._root)
             if usage.free - len(data) < compute_archive_reserve(usage.total):

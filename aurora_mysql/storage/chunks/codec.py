@@ -94,6 +94,10 @@ def pack_part(data: bytes, name: str) -> bytes:
     return _HEAD.pack(_PART_MAGIC, FORMAT_VERSION, 0, _outer_digest(name, data)) + data
 
 
+def is_part(packed: bytes) -> bool:
+    return packed[:4] == _PART_MAGIC
+
+
 def is_intact(packed: bytes, name: str) -> bool:
     """Return whether `packed` is the undamaged chunk `name`, as far as that can be checked without a key."""
     if packed[:4] in (_MAGIC, _PART_MAGIC):
