@@ -1038,6 +1038,10 @@ class Table:
         """Prepare the load, which sorts in a temporary file in `directory`."""
     def begin_build(self, directory: Path, lsn: Lsn) -> Filler:
         """Prepare to build the indexes that were added up to the commit `lsn`."""
+    def list_hot_keys(self, limit: int) -> list[list[bytes]]:
+        """Return, for each index, one key from each block that is in memory. The result has at most `limit` keys."""
+    def warm(self, keys: Sequence[Sequence[bytes]]) -> None:
+        """Fetch the shared blocks for the hot keys of another copy of the table. This blocks."""
     def prefetch(self, index: int, start: bytes) -> bytes | None:
         """Read some pages of an index into the cache. Return the next call's `start`, or None at the end."""
     def finish_load(self, min_lsn: Lsn) -> None: ...

@@ -9,7 +9,7 @@ from contextlib import closing, contextmanager
 import pymysql
 import pytest
 
-from tests.support.cluster import Cluster, wait_for
+from tests.support.cluster import Cluster, ask_process, wait_for
 
 pytestmark = [pytest.mark.cluster, pytest.mark.fault]
 
@@ -117,6 +117,7 @@ def test_stores_survive_kills_failovers_and_schema_changes(cluster: Cluster) -> 
 @pytest.mark.exhaustive  # tests/machines/test_row_store_copy.py copies a row store by default
 def test_a_new_reader_and_a_promoted_one_are_warm(cluster: Cluster) -> None:
     cluster.query(f"INSERT INTO d.t SELECT id + n * {ROWS}, k, '' FROM d.t, d.n WHERE n IN (1, 2)")  # a large table
+    ask_process(cluster.data_dir, cluster.writer(), "checkpoint", 60)
     cluster.cli("reader", "add").check_returncode()
     added = wait_for(lambda: [one for one in cluster.status()["instances"][2:] if one["is_warm"]], 30, "the reader")
     assert (added[0]["state"], added[0]["warm_percent"]) == ("available", 100)

@@ -2,7 +2,7 @@
 
 A gateway proxies the clients of another machine's endpoints, and routers and forwarding readers open links. Each
 connection begins with a JSON header line that has the cluster's token and identifies the client. Other instances ask
-for the list of shapes in the same way.
+for the list of shapes and the hot blocks in the same way.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ from aurora_mysql.session.mysql.server import BACKLOG, SqlServer
 from aurora_mysql.session.routing import link_protocol
 from aurora_mysql.session.routing.link_connection import LinkConnection
 from aurora_mysql.session.routing.read_policy import ReadPolicy
+from replicas.hot_blocks import HOT_BLOCKS_LINK, HotBlocks
 
 log = logging.getLogger(__name__)
 
@@ -36,10 +37,14 @@ async def listen_for_proxied(
     policy: ReadPolicy,
     postgresql: PostgresqlEndpoint | None = None,
     shapes: ShapeExchange | None = None,
+    hot_blocks: HotBlocks | None = None,
 ) -> asyncio.Server:
     """Listen for proxied clients on a free loopback port."""
     return await server.loop.create_server(
-        lambda: _HeaderProtocol(server, endpoints, policy, postgresql, shapes), "127.0.0.1", 0, backlog=BACKLOG
+        lambda: _HeaderProtocol(server, endpoints, policy, postgresql, shapes, hot_blocks),
+        "127.0.0.1",
+        0,
+        backlog=BACKLOG,
     )
 
 
@@ -53,11 +58,12 @@ class _HeaderProtocol(asyncio.Protocol):
         policy: ReadPolicy,
         postgresql: PostgresqlEndpoint | None,
         shapes: ShapeExchange | None,
+        hot_blocks: HotBlocks | None,
     ) -> None:
         self._server, self._endpoints, self._policy = server, endpoints, policy
         self._token = server.settings.cluster_token.encode()
         self._postgresql = postgresql
-        self._shapes = shapes
+        self._shapes, self._hot_blocks = shapes, hot_blocks
         self._line = b""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -76,6 +82,9 @@ class _HeaderProtocol(asyncio.Protocol):
                 raise ValueError("wrong cluster token")
             if header.get("link") == SHAPES_LINK and self._shapes is not None:
                 self._shapes.accept(self._transport, header)
+                return
+            if header.get("link") == HOT_BLOCKS_LINK and self._hot_blocks is not None:
+                self._hot_blocks.accept(self._transport)
                 return
             if header["to"] == "writer" and not self._server.services.engine.is_writer:
                 raise ValueError("this instance is not the writer")

@@ -19,6 +19,7 @@ from aurora_mysql.session.mysql.connection import Connection
 from aurora_mysql.session.routing.forwarder import STATUS_VARIABLES, Forwarder
 from aurora_mysql.session.routing.read_policy import ReadPolicy
 from aurora_mysql.session.routing.routes import Target
+from replicas.hot_blocks import HotBlocks
 from replicas.peer import Peer
 
 
@@ -30,6 +31,7 @@ class InstanceRouting:
         self._listener: asyncio.Server | None = None
         self._writer: Target | None = None
         self._endpoints: dict[str, tuple[str, int]] = {}
+        self._hot_blocks: HotBlocks | None = None
         self.peers: list[Peer] = []
         self.port = 0
         self.commit_mark: CommitMark
@@ -48,7 +50,8 @@ class InstanceRouting:
 
         server.create_forwarder = create_forwarder
         instance.managed.watch(IDENTITY, lambda _: self._update_endpoints())
-        self._listener = await listen_for_proxied(server, self._endpoints, policy, postgresql, shapes)
+        hot_blocks = self._hot_blocks = HotBlocks(instance.engine, instance.directory.token(), lambda: self.peers)
+        self._listener = await listen_for_proxied(server, self._endpoints, policy, postgresql, shapes, hot_blocks)
         self.port = self._listener.sockets[0].getsockname()[1]
 
     def _update_endpoints(self) -> None:
@@ -57,8 +60,9 @@ class InstanceRouting:
         self._endpoints["reader"] = connect_address(config.reader_host), state.reader_port
 
     async def stop_warm_up(self) -> None:
-        if self._instance.warm_up is not None:
-            await self._instance.warm_up.stop()
+        for service in (self._hot_blocks, self._instance.warm_up):
+            if service is not None:
+                await service.stop()
 
     def set_peers(self, peers: Sequence[PeerAddress]) -> None:
         """Apply the `peers` of the supervisor's assignment."""

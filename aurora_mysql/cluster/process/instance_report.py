@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, TypedDict
 
 from aurora_mysql.cluster.process.status_document import (
     CheckpointHold,
+    DiskCacheReport,
     EngineStatus,
     InstanceResources,
     Role,
@@ -21,14 +22,6 @@ from aurora_mysql.util.lsn import Lsn
 if TYPE_CHECKING:  # the supervisor must not load these modules
     from aurora_mysql.replication.replica.service import ReplicationErrorDocument
     from aurora_mysql.storage.quorum.membership import LayoutDocument
-
-
-class DiskCacheReport(TypedDict):
-    """These figures count from the start of the process. `hit_percent` is None until the row store has read a block."""
-
-    hit_percent: float | None
-    fetches: int
-    unmerged_runs: int
 
 
 class CacheReport(TypedDict, total=False):

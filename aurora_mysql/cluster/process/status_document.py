@@ -49,6 +49,14 @@ class EngineStatus(TypedDict):
     lower_case_table_names: int
 
 
+class DiskCacheReport(TypedDict):
+    """These figures count from the start of the process. `hit_percent` is None until the row store has read a block."""
+
+    hit_percent: float | None
+    fetches: int
+    unmerged_runs: int
+
+
 class UnfitTable(TypedDict):
     """A table doesn't fit in an instance's row store. `limit` is the setting to raise, or "the free disk space"."""
 

@@ -21,6 +21,7 @@ from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rowstore.catch_up import CatchUp, RedoSource
 from aurora_mysql.engine.rowstore.downloads import maintain_regularly
+from aurora_mysql.engine.rowstore.hot_keys import HotKeys, list_hot_keys, warm_tables
 from aurora_mysql.engine.rowstore.load_policy import Coverage, must_stay
 from aurora_mysql.engine.rowstore.loader import TableLoader
 from aurora_mysql.engine.rowstore.merger import merge_regularly
@@ -167,10 +168,20 @@ class RowStore:
             await self._workers.run(self.file.create)
         await self._workers.run(self.file.update_limit, store)
         saved = await asyncio.to_thread(open_shared_state, store, root)
+        if replaces:
+            await warm_tables([(one.native, one.layout.table.id) for one in saved.tables], await self.list_hot_keys())
         if store is self.file.store:
             store.advance(*self.file.position)
             self._start_catch_up(saved, redo, replaces=replaces)
             await self.wait_until_caught_up()
+
+    def list_large_tables(self) -> list[tuple[Table, int]]:
+        """Return the large tables that the store has, with their ids."""
+        large = filter(is_large, self._tables.values())
+        return [(one.copy.native, one.keys.table.id) for one in large if one.copy is not None and one.is_loaded]
+
+    async def list_hot_keys(self) -> HotKeys:
+        return await self._workers.run(list_hot_keys, self.list_large_tables())
 
     async def export(self, timeout_s: float) -> Export | None:
         """Export the large tables. Loads, catch-ups and schema changes may take up to `timeout_s` to finish first."""

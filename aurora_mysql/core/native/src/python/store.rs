@@ -488,6 +488,16 @@ impl Table {
         Ok(py.detach(|| self.store.prefetch(&self.table, index, start))?)
     }
 
+    fn list_hot_keys(&self, py: Python, limit: usize) -> Vec<Vec<Vec<u8>>> {
+        let count = self.table.schema().indexes.len();
+        py.detach(|| (0..count).map(|number| store::Store::list_hot_keys(&self.table, number, limit / count)).collect())
+    }
+
+    fn warm(&self, py: Python, keys: Vec<Vec<Vec<u8>>>) -> PyResult<()> {
+        let mut indexes = keys.iter().enumerate().take(self.table.schema().indexes.len());
+        Ok(py.detach(|| indexes.try_for_each(|(number, keys)| store::Store::warm(&self.table, number, keys)))?)
+    }
+
     #[getter]
     fn has_oversized_rows(&self) -> bool {
         self.table.has_oversized_rows()

@@ -227,6 +227,16 @@ impl File {
         Ok(Cow::Borrowed(self.root.get_or_init(|| root)))
     }
 
+    /// Adds the last keys of the data blocks that are in memory, unless their index is not.
+    pub fn list_cached_keys(&self, keys: &mut Vec<Vec<u8>>) {
+        let get = |parent: &Block, at| self.get_cached(Pointer::decode(parent, at, 0).ok()?, Access::Bypass);
+        let root = self.root.get().cloned().or_else(|| self.get_cached(self.descriptor.root, Access::Bypass));
+        for index in root.iter().flat_map(|root| (0..root.len()).filter_map(|at| get(root, at))) {
+            let cached = (0..index.len()).filter(|&at| get(&index, at).is_some()).map(|at| index.get_key(at));
+            keys.extend(cached.map(|key| if self.descriptor.has_lsns { split_lsn(key).0 } else { key }.to_vec()));
+        }
+    }
+
     /// Reads the filters for a range of keys into the cache.
     pub(super) fn prefetch_filters(&self, range: &Range<&[u8]>) -> Result<()> {
         let root = &*self.read_root()?;

@@ -18,7 +18,7 @@ pub mod merge;
 pub mod objects;
 pub mod page_waits;
 pub mod policy;
-pub mod sealed_blocks;
+mod sealed_blocks;
 #[cfg(test)]
 pub mod simulated_disk;
 #[cfg(test)]

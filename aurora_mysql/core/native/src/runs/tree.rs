@@ -7,9 +7,12 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use serde::{Deserialize, Serialize};
 
+use super::NEWEST;
 use super::block::{Block, compare};
 use super::cursor::{Cursor, find_file, is_past};
 use super::file::{Access, File, FilterKind};
+use super::page_waits::{Waits, run_with};
+use super::sealed_blocks::run_in_parallel;
 use crate::base::error::{Error, Result};
 use crate::base::ids::Lsn;
 use crate::values::key;
@@ -21,6 +24,7 @@ pub const EVERYTHING: Range<&[u8]> = &[]..&key::AFTER_PREFIX;
 const FILTER_COST_BYTES: u64 = 50;
 const SEEK_COST_BYTES: u64 = 250;
 const STEP_COST_BYTES: u64 = 5;
+const FETCH_THREADS: usize = if cfg!(test) { 2 } else { 32 };
 
 /// How a run changes the older runs of its tree.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
@@ -163,6 +167,18 @@ impl Tree {
             }
         }
         Ok(true)
+    }
+
+    /// Looks keys up with several requests at a time, unless all files are on the local disk.
+    pub fn fetch_in_parallel<T: Sync>(&self, items: &[T], get_key: fn(&T) -> &[u8]) -> Result<()> {
+        if self.runs.iter().flat_map(|run| &run.files).all(|file| file.is_local()) {
+            return Ok(());
+        }
+        let look_up = |part: &[T]| part.iter().try_for_each(|item| self.get(get_key(item), NEWEST).map(drop));
+        let parts = items.chunks(items.len().div_ceil(FETCH_THREADS).max(1));
+        run_in_parallel(parts.map(|part| move || run_with(Waits::ForOneFetch, || look_up(part)).0))
+            .into_iter()
+            .collect()
     }
 
     /// Reads the filters for a range of keys into the cache, which a walk doesn't.

@@ -12,9 +12,7 @@ use super::trees::{Trees, choose_filter_kind};
 use super::{Store, Table};
 use crate::base::error::Result;
 use crate::base::ids::Lsn;
-use crate::runs::page_waits::{Waits, run_with};
-use crate::runs::sealed_blocks::run_in_parallel;
-use crate::runs::tree::{Effect, Run, Tree};
+use crate::runs::tree::{Effect, Run};
 use crate::runs::writer::{Options, RunWriter};
 use crate::runs::{NEWEST, OLDEST};
 
@@ -25,7 +23,6 @@ const OLD_ROOM_DIVISOR: u64 = 8;
 const MAX_ENTRY_BYTES: usize = if cfg!(test) { 4 << 10 } else { 64 << 20 };
 /// A block has this much for an entry besides its key and its value.
 const ENTRY_BYTES: usize = 8;
-const PREFETCH_THREADS: usize = if cfg!(test) { 2 } else { 32 };
 
 /// One version of a row.
 #[derive(Clone, Copy)]
@@ -115,7 +112,8 @@ impl Store {
         // Each row's versions then go from the newest to the oldest, with the last one of each commit.
         changes.chunk_by_mut(|one, next| one.key == next.key).for_each(<[_]>::reverse);
         changes.dedup_by(|next, one| (next.lsn, next.key) == (one.lsn, one.key));
-        prefetch_old_rows(&table.data.trees.copy_tree(0), &changes);
+        // The lookups below meet any error again.
+        drop(table.data.trees.copy_tree(0).fetch_in_parallel(&changes, |change| change.key));
         let mut rest = &changes[..];
         while !rest.is_empty() {
             rest = &rest[self.add_runs(table, rest, is_hot)?..];
@@ -169,16 +167,6 @@ impl Store {
         *table.data.written_at.lock().unwrap() = Instant::now();
         self.request_merge(table);
         Ok(count)
-    }
-}
-
-/// Fetches the rows that `changes` replace with several requests at a time, unless they are all on the local disk.
-fn prefetch_old_rows(tree: &Tree, changes: &[Change]) {
-    if tree.runs.iter().flat_map(|run| &run.files).any(|file| !file.is_local()) {
-        // The flush meets any error again.
-        let look_up = |part: &[Change]| part.iter().try_for_each(|change| tree.get(change.key, NEWEST).map(drop));
-        let parts = changes.chunks(changes.len().div_ceil(PREFETCH_THREADS).max(1));
-        run_in_parallel(parts.map(|part| move || drop(run_with(Waits::ForOneFetch, || look_up(part)))));
     }
 }
 
