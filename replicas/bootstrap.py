@@ -204,7 +204,7 @@ def _verify_replacement(directory: Path, source: _Source, check: RebuildCheck | 
         raise StorageError("the redo that must follow it can't be read yet")
     if source.checkpoint is None or not (source.is_lazy and is_stale):
         check.verify(source.checkpoint)
-    elif check.store.chunks.list_stored().issuperset(source.checkpoint.omit_runs().all_chunks):
+    elif check.store.chunks.list_stored().issuperset(source.checkpoint.all_chunks):
         check.verify_redo(source.checkpoint.lsn)
     else:
         raise StorageError("a zone lacks one of its chunks")

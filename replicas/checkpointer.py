@@ -180,9 +180,10 @@ class Checkpointer:
     async def _publish(self, needs_proof: bool) -> None:
         store, began_s = self._store, time.monotonic()
         export = await self._export_runs()
+        has_loss = export is not None and await asyncio.to_thread(store.loss_marker.is_set)
         frozen, lsn, time_us = await self._engine.freeze_file()
         upload = partial(upload_checkpoint, self._file, frozen, store, in_batches=self.takeover is not None)
-        upload_export = partial(self._upload_runs, export, lsn)
+        upload_export = partial(self._upload_runs, export, lsn, has_loss)
         async with self._pinning(upload) as names, self._pinning(upload_export) as runs:
             now_us, root_id = time.time_ns() // 1000, store.chunks.codec.root_id
             formats = store.formats.read().active
@@ -213,12 +214,12 @@ class Checkpointer:
             return None
         return await self._engine.row_store.export(_EXPORT_WAIT_S)
 
-    def _upload_runs(self, export: Export | None, lsn: Lsn, pins: ExitStack) -> SharedRuns | None:
+    def _upload_runs(self, export: Export | None, lsn: Lsn, has_loss: bool, pins: ExitStack) -> SharedRuns | None:
         """The runs can be built again, so a checkpoint is published without them if they can't be stored."""
         if export is None or self._shared is None or self._read_redo is None:
             return None
         try:
-            return upload_runs(self._shared, export, self._read_redo, lsn, pins)
+            return upload_runs(self._shared, export, self._read_redo, lsn, pins, has_loss=has_loss)
         except (StorageError, OSError, FetchError, StoreError) as error:
             log.warning("the checkpoint at LSN %d lacks the row store: %s", lsn, error)
             if isinstance(error, StoreError):

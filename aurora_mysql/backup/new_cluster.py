@@ -107,8 +107,10 @@ def create_from_checkpoint(
         base = reencode(base, source, store.chunks, progress)
     elif bucket is None:
         missing = _share_chunks(store, source, names, progress, may_defer=is_large) if share else names
-        base = _copy_state(store, source, base, missing, progress)
-        shared = share and not missing
+        _copy_chunks(store, source, missing, progress)
+        shared, runs = share and not missing, list(base.run_chunks)
+        missing = _share_chunks(store, source, runs, _check_only(progress), may_defer=is_large) if share else runs
+        base = base if store.chunks.copy_runs(source, missing) else base.omit_runs()
     if redo_chunks is not None:
         stored: list[str] = []
         redo_bytes = 0
@@ -127,6 +129,7 @@ def create_from_checkpoint(
         snapshot_name = ""
     elif not _try_use_bucket(store, bucket, source_state, snapshot_name):
         _copy_chunks(store, source, names, progress)
+        store.chunks.copy_runs(source, base.run_chunks)
         snapshot_name, shared = "", False
     return CreatedCluster(cluster_id, lsn, time_us, len(names), shared, snapshot_name)
 
@@ -151,18 +154,9 @@ def _copy_chunks(store: CheckpointStore, source: ChunkStore, names: list[str], p
         progress(1)
 
 
-def _copy_state(
-    store: CheckpointStore, source: ChunkStore, state: Checkpoint, names: list[str], progress: Callable[[int], None]
-) -> Checkpoint:
-    """Copy these chunks of `state`. Return it without its runs if one of theirs fails, since they can be rebuilt."""
-    optional = set(state.run_chunks).difference(state.redo)
-    _copy_chunks(store, source, [name for name in names if name not in optional], progress)
-    try:
-        _copy_chunks(store, source, [name for name in names if name in optional], progress)
-    except StorageError as error:
-        log.warning("the new cluster will build its row store, because that of the backup can't be copied: %s", error)
-        return state.omit_runs()
-    return state
+def _check_only(progress: Callable[[int], None]) -> Callable[[int], None]:
+    """Let the caller end the work on chunks that its total doesn't count."""
+    return lambda _: progress(0)
 
 
 def _try_use_bucket(store: CheckpointStore, bucket: CheckpointStore, state: Checkpoint, snapshot_name: str) -> bool:

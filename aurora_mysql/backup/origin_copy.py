@@ -48,12 +48,17 @@ class OriginCopier:
             return
         # Later manifests and pins refer only to these chunks and to new ones.
         with store.lock("alone"):
-            names = sorted(store.collector.list_referenced(store.read_retained()) - store.chunks.list_stored())
+            retained = store.read_retained()
+            names = sorted(store.collector.list_referenced(retained) - store.chunks.list_stored())
+            runs = {name for state in retained.states for name in state.run_chunks}
+            runs.difference_update(*(state.redo for state in retained.states))
         for start in range(0, len(names), _BATCH_CHUNKS):
             if self._stopped.is_set():
                 return
             with store.lock("beside_others"):
-                for _ in store.chunks.copy_all(store.chunks, names[start : start + _BATCH_CHUNKS]):
+                batch = set(names[start : start + _BATCH_CHUNKS])
+                store.chunks.copy_runs(store.chunks, batch & runs)
+                for _ in store.chunks.copy_all(store.chunks, sorted(batch - runs)):
                     pass
         store.origin.end()
         log.info("all chunks are copied from the source")

@@ -214,7 +214,7 @@ class BackupCommands:
         if options.source_key and not (snapshot.root and options.key):
             raise ConfigError("--source-key requires --key and an encrypted snapshot to re-encrypt")
         imported = load_guards(get_imported_path(directory, options.name))
-        progress = Progress("copy", len(set(snapshot.omit_runs().all_chunks)), unit="chunks")
+        progress = Progress("copy", len(set(snapshot.all_chunks)), unit="chunks")
         if not options.key and (snapshot.root or not options.encrypted):
             store.import_snapshot(snapshot, store.chunks, options.new_name, progress.add)
         else:
@@ -233,7 +233,7 @@ class BackupCommands:
         guards = self._find_snapshot_guards(options, directory)
         prepare_directory(options.directory)
         with _to_stored(options, directory, snapshot.name).open() as opened:
-            progress = Progress("export", len(set(snapshot.omit_runs().all_chunks)), unit="chunks")
+            progress = Progress("export", len(set(snapshot.all_chunks)), unit="chunks")
             snapshots.write_export(opened, guards, snapshot.name, options.directory, progress.add)
             progress.finish()
         print(f"snapshot {options.name} exported to {options.directory}")

@@ -237,7 +237,7 @@ def write_export(
     source: OpenSnapshot, guards: Guards | None, name: str, path: Path, progress: OnProgress, *, new_key: str = ""
 ) -> None:
     """Write a snapshot into the empty directory `path`. With `new_key`, the export is encrypted with a new root key."""
-    snapshot = dataclasses.replace(source.state.omit_runs(), name=name)
+    snapshot = dataclasses.replace(source.state, name=name)
     save_guards(get_exported_path(path), guards)
     if not new_key:
         export_snapshot(source.chunks, snapshot, source.keyrings, path, progress)

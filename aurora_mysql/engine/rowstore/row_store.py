@@ -312,7 +312,8 @@ class RowStore:
     async def _save_regularly(self) -> None:
         while True:
             await self._save_schedule.wait_until_due()
-            if self._catch_up is None and not any(one.copy or one.loading for one in self._tables.values()):
+            is_filling = self._catch_up is not None or self.warming.needs_file.is_set()
+            if not is_filling and not any(one.copy or one.loading for one in self._tables.values()):
                 if self.file.store is not None:
                     self.file.discard()  # the file would keep most of its size
             else:

@@ -227,7 +227,7 @@ class StoreFile:
         if store is not None:
             await asyncio.get_running_loop().run_in_executor(self._executor, store.close)
         if self.shared is not None:
-            await asyncio.to_thread(self.shared.update_pin, None)
+            await asyncio.to_thread(self.shared.close)
 
     def _release(self) -> None:
         if self.store is not None:

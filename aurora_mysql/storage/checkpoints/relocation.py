@@ -114,6 +114,8 @@ class Relocation:
         for name in self._chunks.copy_all(self._store.chunks, names):
             self._copied.add(name)
             self._progress(1)
+        if self._chunks.copy_runs(self._store.chunks, runs := set(state.run_chunks) - self._copied):
+            self._copied |= runs
 
     def _copy_redo(self, *, allow_missing: bool) -> None:
         archive, present = self._store.archive, set(self._bucket.list_names(ARCHIVE_PREFIX))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import itertools
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 
 from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS, manifest_name
 from aurora_mysql.storage.checkpoints.references import SortedNames, iter_known_references
@@ -93,7 +93,7 @@ class StoreRepair:
             self._replicate(done, check)
             # These are the blocks that an instance's cache has evicted.
             for pin in () if store.location.is_bucket else store.list_pins():
-                self._replicate_chunks(pin.all_chunks, done)
+                self._replicate_chunks(pin, done)
 
     def _replicate(self, done: set[str], check: Callable[[], None]) -> None:
         store = self._store
@@ -109,14 +109,17 @@ class StoreRepair:
                 if (state := store.manifests.read_surely(kind, name)) and cluster_id in (None, state.cluster_id):
                     states[name] = state
             for name, state in states.items():
-                self._replicate_chunks(state.all_chunks, done)
+                self._replicate_chunks(state, done)
                 check()
                 key, document = f"{kind}/{name}.json", encode_manifest(state)
                 for zone in store.location:
                     if zone.read(key) != document:
                         zone.write(key, document)
 
-    def _replicate_chunks(self, names: Iterable[str], done: set[str]) -> None:
-        for name in set(names) - done:
-            self._store.chunks.replicate(name)
+    def _replicate_chunks(self, state: Checkpoint, done: set[str]) -> None:
+        chunks = self._store.chunks
+        for name in set(state.all_chunks) - done:
+            chunks.replicate(name)
             done.add(name)
+        chunks.copy_runs(chunks, set(state.run_chunks) - done)
+        done.update(state.run_chunks)

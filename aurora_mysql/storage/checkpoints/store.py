@@ -40,7 +40,7 @@ from aurora_mysql.storage.chunks.blob_store import write_quorum
 from aurora_mysql.storage.chunks.codec import ChunkCodec, codec_for
 from aurora_mysql.storage.chunks.database_file import ByteCounter, write_chunks
 from aurora_mysql.storage.chunks.gc_lock import LocalGcLock, LockKind
-from aurora_mysql.storage.chunks.manifest import Checkpoint
+from aurora_mysql.storage.chunks.manifest import Checkpoint, SharedRuns
 from aurora_mysql.storage.chunks.reencoding import reencode
 from aurora_mysql.storage.chunks.store import ChunkStore
 from aurora_mysql.storage.remote.gc_lock import DistributedGcLock
@@ -411,6 +411,7 @@ class CheckpointStore:
             StorageError: the name is invalid or in use, a chunk is damaged, or fewer than two stores accepted it.
         """
         self.check_new_name(name)
+        snapshot = snapshot.omit_runs()
         if not self.name_lists.should_index(len(snapshot.chunks)):
             snapshot = dataclasses.replace(snapshot, chunks=tuple(snapshot.chunks))
         with self.pin(lambda _: snapshot):
@@ -476,6 +477,11 @@ class CheckpointStore:
         """Return a context that retains stored chunks, but no redo. The caller enters it under the shared lock."""
         return self._gc_lock().pin(Checkpoint(CHUNKS_ONLY_LSN, 0, 1, self.cluster_id, names))
 
+    def pin_runs(self, parts: Sequence[str], redo: Sequence[str] = ()) -> AbstractContextManager[None]:
+        """Like :meth:`pin_chunks`, for the chunks of runs, which need not be stored yet."""
+        runs = SharedRuns("", tuple(parts), tuple(redo))
+        return self._gc_lock().pin(Checkpoint(CHUNKS_ONLY_LSN, 0, 1, self.cluster_id, (), runs=runs))
+
     def read_retained(self) -> Retained:
         """Return every manifest and pin, under the exclusive lock. Raises StorageError."""
         return self.collector.read_retained(self._read_checkpoints())
@@ -496,7 +502,7 @@ class CheckpointStore:
     def _check_pinned(self, checkpoint: Checkpoint) -> None:
         """Raise StorageError if the pin has ended with its connections, because the chunks may then be collected."""
         pins = self.list_pins()
-        has_runs = checkpoint.runs is None or any(checkpoint.run_chunks in (pin.chunks, pin.run_chunks) for pin in pins)
+        has_runs = checkpoint.runs is None or any(pin.run_chunks == checkpoint.run_chunks for pin in pins)
         if not (has_runs and any(pin.chunks == checkpoint.chunks for pin in pins)):
             raise StorageError(f"the pin of the checkpoint at LSN {checkpoint.lsn} was lost during its verification")
 

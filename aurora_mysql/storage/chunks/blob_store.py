@@ -124,7 +124,8 @@ class LocalBlobStore:
         if name.startswith(f"{ARCHIVE_PREFIX}/") or is_part(data):
             self._root.mkdir(parents=True, exist_ok=True)
             usage = shutil.disk_usage(self._root)
-            if usage.free - len(data) < compute_archive_reserve(usage.total):
+            # Runs can be built again, so they also leave room for the archive.
+            if usage.free - len(data) < (1 + is_part(data)) * compute_archive_reserve(usage.total):
                 raise OSError(errno.ENOSPC, "the disk's reserve is reached", str(self._root))
         write_durably(self._root / name, data)
 

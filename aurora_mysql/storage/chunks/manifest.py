@@ -106,7 +106,7 @@ class Checkpoint:
     @property
     def all_chunks(self) -> tuple[str, ...]:
         """All chunks that it needs, beginning with its index chunks. Raises StorageError if one can't be read."""
-        return (*get_index(self.chunks), *self.chunks, *self.redo, *self.run_chunks)
+        return (*get_index(self.chunks), *self.chunks, *self.redo)
 
     @property
     def listed_chunks(self) -> tuple[str, ...]:
@@ -115,6 +115,7 @@ class Checkpoint:
 
     @property
     def run_chunks(self) -> tuple[str, ...]:
+        """The chunks that it retains but can do without, so their loss must stop no restore and no copy."""
         return () if self.runs is None else (*self.runs.parts, *self.runs.redo)
 
     def omit_runs(self) -> Checkpoint:

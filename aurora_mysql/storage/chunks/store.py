@@ -186,6 +186,22 @@ class ChunkStore:
         stores = filter(None, (*source._stores, source._find_origin()))
         return self._map_ordered(copy, names, max(store.concurrency for store in stores))
 
+    def copy_runs(self, source: ChunkStore, names: Iterable[str]) -> bool:
+        """Copy chunks of runs, and return False if one was lost or refused. Raises ChunkUnavailableError."""
+
+        def try_copy(name: str) -> bool:
+            try:
+                self.copy_from(source, name)
+            except ChunkUnavailableError:
+                raise
+            except StorageError as error:
+                log.debug("a chunk of the row store is not copied: %s", error)
+                return False
+            return True
+
+        stores = filter(None, (*source._stores, source._find_origin()))
+        return all(list(self._map_ordered(try_copy, names, max(store.concurrency for store in stores))))
+
     def _map_ordered(self, work: Callable[[T], R], items: Iterable[T], min_threads: int = 1) -> Iterator[R]:
         return map_ordered(work, items, max(min_threads, *(store.concurrency for store in self._stores)))
 
