@@ -33,7 +33,7 @@ def test_a_new_machine_copies_the_row_store(tmp_path):
             return sum(one["is_warm"] for one in (fleet[1].status() or {}).get("instances", ()))
 
         wait_for(lambda: list(tmp_path.rglob("row-store")) and count_warm(), 60, "the writer's row store")
-        ask_process(fleet[1].data_dir, fleet[1].status()["writer"], "checkpoint", 60)
+        ask_process(fleet[1].data_dir, fleet.writer()[1], "checkpoint", 60)
         fleet.join(2)
         wait_for(lambda: count_warm() == 2, 60, "the reader")
         assert "opened the row store of the checkpoint" in fleet[2].logs() and "is discarded" not in fleet.logs()

@@ -56,12 +56,13 @@ def test_a_planned_change_waits_for_its_target(request_change, becomes_warm, cap
 @pytest.mark.parametrize("becomes_warm", [True, False])
 def test_a_new_reader_waits_until_it_is_warm(becomes_warm, caplog):
     warming = SimpleNamespace(is_warm=False, is_filling=False, percent=40, update=lambda: None)
-    engine = SimpleNamespace(row_store=SimpleNamespace(warming=warming), is_writer=False)
+    file = SimpleNamespace(shared=SimpleNamespace(checkpoints=None))
+    engine = SimpleNamespace(row_store=SimpleNamespace(warming=warming, file=file), is_writer=False)
     receiver = SimpleNamespace(knows_stored_tables=True, target=(1, 1))
 
     async def wait():
         waiting = asyncio.create_task(
-            WarmUp(engine, "", 60 if becomes_warm else 0.05).wait_until_warm(receiver, pytest.fail)
+            WarmUp(engine, lambda *_: (), 60 if becomes_warm else 0.05).wait_until_warm(receiver, pytest.fail)
         )
         await asyncio.sleep(0)
         assert not waiting.done()

@@ -76,7 +76,9 @@ def test_a_reader_builds_the_writers_prepared_index_and_drops_it_when_promoted(t
         assert await store.require(store.table(TABLE.id))
         await until(lambda: list_prepared_indexes(store) == prepared)
         await writer.crash()
-        warm_up = WarmUp(reader.engine, "", 0)
+        with monkeypatch.context() as patch:
+            patch.setattr(store.file, "shared", SimpleNamespace(checkpoints=None))
+            warm_up = WarmUp(reader.engine, lambda *_: (), 0)
         warm_up.mark_current()
         await warm_up._fill()
         assert list_prepared_indexes(store) == prepared

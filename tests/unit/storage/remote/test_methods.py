@@ -11,7 +11,7 @@ from aurora_mysql.storage.remote.methods import BlobRpc, CopyRpc, RemoteMethod, 
 #: Machines of other releases send these names. One may be added, but never changed or removed.
 WIRE_NAMES = {
     StorageRpc: "copy place stream attest lease resign lock pin pins holds discard",
-    BlobRpc: "read has write remove names",
+    BlobRpc: "read read_range has write remove names",
     CopyRpc: """check_identity is_complete read_fence read_history describe segments room segment_sizes extent named_vdl
         needed_from shortened_to probe read scrub prepare format mark_complete raise_fence write_history remove_below
         shorten note_shortened remove_void begin append check_end list_discarded set_aside""",
