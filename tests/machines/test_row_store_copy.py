@@ -1,4 +1,4 @@
-"""A reader of an encrypted cluster copies the row store and the statement shapes of another machine."""
+"""A reader of an encrypted cluster gets the row store and the statement shapes from another machine."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from contextlib import closing
 import pytest
 
 from aurora_mysql.engine.rowstore.load_policy import LARGE_TABLE_ROWS
-from tests.support.cluster import ask_process, wait_for
+from tests.support.cluster import wait_for
 from tests.support.machines.fleet import Fleet
 
 pytestmark = [pytest.mark.cluster, pytest.mark.fault]
@@ -18,6 +18,7 @@ pytestmark = [pytest.mark.cluster, pytest.mark.fault]
 def test_a_new_machine_copies_the_row_store(tmp_path):
     subprocess.run([sys.executable, "-m", "aurora_mysql", "key", "create", tmp_path / "key"], check=True)
     config = f'[failover]\nhang_timeout_s = 4.0\n[encryption]\nkey = "local:{tmp_path / "key"}"\n'
+    config += "[volume]\ncheckpoint_interval_s = 2.0\n"
     with closing(Fleet(tmp_path, config)) as fleet:
         fleet.bootstrap("--readers", "0")
         fleet.query(1, "CREATE DATABASE d")
@@ -33,7 +34,12 @@ def test_a_new_machine_copies_the_row_store(tmp_path):
             return sum(one["is_warm"] for one in (fleet[1].status() or {}).get("instances", ()))
 
         wait_for(lambda: list(tmp_path.rglob("row-store")) and count_warm(), 60, "the writer's row store")
-        ask_process(fleet[1].data_dir, fleet.writer()[1], "checkpoint", 60)
+        # A checkpoint that has begun before this commit may lack the table.
+        fleet.query(1, "UPDATE d.t SET s = 'changed' WHERE id = 3")
+        taken = fleet.logs().count("checkpoint at LSN")
+        wait_for(lambda: fleet.logs().count("checkpoint at LSN") > taken, 60, "a checkpoint", every_s=0.3)
+        fleet.query(1, "UPDATE d.t SET s = 'changed' WHERE id = 4")
+        wait_for(lambda: fleet.logs().count("checkpoint at LSN") > taken + 1, 60, "a checkpoint", every_s=0.3)
         fleet.join(2)
         wait_for(lambda: count_warm() == 2, 60, "the reader")
         assert "opened the row store of the checkpoint" in fleet[2].logs() and "is discarded" not in fleet.logs()
