@@ -86,7 +86,7 @@ class EngineOptions:
 
     @property
     def row_file_bytes(self) -> int:
-        """The size limit of the row store's file. It comes first in the disk cache, since DuckDB can fetch blocks."""
+        """The size limit of the row store's file. It comes first in the disk cache, since lookups depend on it."""
         if not self.disk_cache_bytes:
             return self.cache_file_bytes
         return min(self.cache_file_bytes, self.disk_cache_bytes - self._min_block_cache_bytes)

@@ -24,6 +24,7 @@ class Activity(StrEnum):
 
     READY = "ready"
     WAITING = "waiting"
+    #: Only earlier releases report this, but the metric keeps its series.
     COPYING = "copying"
     CATCHING_UP = "catching up"
     BUILDING = "building"
