@@ -14,7 +14,7 @@ from tests.support.seaweedfs import WEED, run_seaweedfs
 pytestmark = [pytest.mark.cluster, pytest.mark.skipif(WEED is None, reason="not installed: seaweedfs")]
 
 LIMIT_BYTES, ROWS = 64 << 20, 36_000
-# The table doesn't fit in the row store. Text keys are stored uncompressed, which makes the file large quickly.
+# The table's keys exceed the limit. Text keys are stored uncompressed, which makes the file large quickly.
 CACHE = f'[engine]\ndisk_cache_bytes = {LIMIT_BYTES}\nrow_store_bytes = "8MiB"\n'
 CONFIG = f"{CACHE}[volume]\ncheckpoint_interval_s = 4.0\n"
 KEY = "CONCAT(MD5({}), REPEAT('k', 700))"

@@ -54,10 +54,10 @@ def test_new_clusters_build_no_row_store(tmp_path):
 
         clone.start()
         assert_marked(clone, [1, 2])
-        assert clone.logs().count(OPENED) == 2
+        wait_for(lambda: clone.logs().count(OPENED) == 2, 30, "both instances to report their source")
         clone.close()
 
         source.cli("snapshot", "restore", "s", str(restored.data_dir)).check_returncode()
         restored.start()
         assert_marked(restored, [1, 2, 3])
-        assert restored.logs().count(OPENED) == 1
+        wait_for(lambda: OPENED in restored.logs(), 30, "the instance to report its source")

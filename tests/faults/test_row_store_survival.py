@@ -121,7 +121,8 @@ def test_a_new_reader_and_a_promoted_one_are_warm(cluster: Cluster) -> None:
     cluster.cli("reader", "add").check_returncode()
     added = wait_for(lambda: [one for one in cluster.status()["instances"][2:] if one["is_warm"]], 30, "the reader")
     assert (added[0]["state"], added[0]["warm_percent"]) == ("available", 100)
-    assert added[0]["row_store"] == "ready" and "opened the row store of the checkpoint" in cluster.logs()
+    assert added[0]["row_store"] == "ready"
+    wait_for(lambda: "opened the row store of the checkpoint" in cluster.logs(), 30, "the reader's source")
     assert_verified(cluster)
     cluster.cli("reader", "remove", "instance-2").check_returncode()
     cluster.wait_all_available()

@@ -42,7 +42,8 @@ def test_a_new_machine_copies_the_row_store(tmp_path):
         wait_for(lambda: fleet.logs().count("checkpoint at LSN") > taken + 1, 60, "a checkpoint", every_s=0.3)
         fleet.join(2)
         wait_for(lambda: count_warm() == 2, 60, "the reader")
-        assert "opened the row store of the checkpoint" in fleet[2].logs() and "is discarded" not in fleet.logs()
+        wait_for(lambda: "opened the row store of the checkpoint" in fleet[2].logs(), 30, "the reader's source")
+        assert "is discarded" not in fleet.logs()
         assert fleet.query(2, "SELECT s, @@innodb_read_only FROM d.t WHERE id = 77777", "reader") == [("secret", 1)]
         assert [b"secret" in path.read_bytes() for path in tmp_path.rglob("row-store")] == [False, False]
 

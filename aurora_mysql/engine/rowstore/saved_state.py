@@ -69,6 +69,8 @@ def open_saved_state(file: StoreFile, path: Path, volume_id: str) -> SavedState:
     saved_volume_id, saved = store.read_saved()
     if saved_volume_id != volume_id:
         raise StoreError("it belongs to another volume")
+    if file.shared is not None:
+        file.shared.is_publisher = False  # another instance may have taken the last checkpoint
     for run_file in store.list_files():
         run_file.is_shared = not run_file.is_local  # the pin has ended with its process
     return SavedState(store, *store.get_position(), _open_tables(store, saved))
