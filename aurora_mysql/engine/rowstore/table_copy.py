@@ -144,8 +144,8 @@ class TableCopy:
 
     def may_yield_to(self, other: TableCopy) -> bool:
         """Return True if another copy of the table serves all that this one does."""
-        indexes = ([index.columns for index in one.last_layout.more_indexes] for one in (self, other))
-        return self.is_complete and not other.native.has_unbuilt_indexes and next(indexes) == next(indexes)
+        own, others = ([index.columns for index in one.last_layout.more_indexes] for one in (self, other))
+        return self.is_complete and not other.native.has_unbuilt_indexes and own == others
 
     def start_prefetch(self) -> None:
         """Read the table into the cache in the background. Reading a page costs more than a lookup."""
