@@ -94,6 +94,9 @@ MAX_SORT_KEY_BYTES: int
 class StoreError(Exception):
     """The store's file is full, damaged or unreadable. The whole store must be replaced."""
 
+class StoreFullError(StoreError):
+    """The file or the disk is full. A load that fails in this way leaves the other tables intact."""
+
 class FetchError(Exception):
     """A shared file of the store can't be reached now."""
 
@@ -977,11 +980,6 @@ class Store:
         """Move the position forward. This must precede the rows of that commit."""
     def save(self, volume: str, tables: Sequence[tuple[Table, bytes]], spares_disk: bool) -> bool:
         """Make the position and `tables` durable, each with a note. Return False if one of them has been redefined."""
-    def read_ahead(self, offset: int) -> int:
-        """Have the kernel cache some of the file from `offset` on, and return where to continue. Raises OSError."""
-    @property
-    def disk_waits(self) -> int:
-        """The number of reads of pages that the kernel had not cached."""
     def hurry(self) -> None:
         """Let a running save use the disk's full speed."""
     def close(self) -> None:
@@ -1072,6 +1070,14 @@ def release_unused_memory() -> None:
     """Return the core's freed memory to the system. Its allocator otherwise does that only while it is busy."""
 
 STORE_FORMAT_VERSION: int
+
+@final
+class IndexCheck:
+    """Compares the runs of a loaded table's secondary indexes with those of its rows."""
+
+    def __new__(cls, table: Table) -> IndexCheck: ...
+    def step(self) -> list[int] | None:
+        """Read on, and at the end return the numbers of the indexes that differ. Raises StoreError or FetchError."""
 
 @final
 class Filler:

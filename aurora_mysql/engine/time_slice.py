@@ -26,7 +26,7 @@ async def ensure_task() -> None:
 
 
 async def wait_unless_killed(
-    ctx: Interruptible | None, work: asyncio.Future[None], timeout_s: float | None = None
+    ctx: Interruptible | None, work: asyncio.Future[_Item], timeout_s: float | None = None
 ) -> None:
     """Wait until `work` is done or the time is up, without cancelling it. Raises 1317 if the statement is killed."""
     ended: asyncio.Future[None] = asyncio.get_running_loop().create_future()

@@ -1,26 +1,34 @@
-"""Checks that a table's rows in the row store match those in DuckDB."""
+"""Checks that a table's rows in the row store match those in DuckDB, and that its indexes there match those rows.
+
+Both sides are read in their own order, because a lookup for each row would fetch a block for each row.
+"""
 
 from __future__ import annotations
 
+import asyncio
 from collections import Counter
-from collections.abc import AsyncIterator
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
 from functools import partial
 
 from aurora_mysql.catalog.duckdb_schema import quote
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.core._native import FetchError, IndexCheck, StoreError
 from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.keys import Key
-from aurora_mysql.engine.rowstore.page_waits import read_cached
+from aurora_mysql.engine.rowstore.page_waits import convert_fetch_error, read_cached
 from aurora_mysql.engine.rowstore.table_rows import TableRows
-from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.time_slice import TimeSlice, wait_unless_killed
 from aurora_mysql.engine.transaction.queries import query_stream
 from aurora_mysql.engine.transaction.row_reads import get_from_duckdb
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.redo.record import Row
 
 _MAX_REPORTED = 100
 _BATCH_ROWS = 64
-_BUCKETS = 65_521
+#: Keeping every key would need as much memory as the table, so the sides are compared by groups of keys.
+_GROUPS = 65_521
 
 
 async def find_mismatched_keys(engine: Engine, ctx: ClientSession, table: Table) -> list[Key]:
@@ -32,45 +40,92 @@ async def find_mismatched_keys(engine: Engine, ctx: ClientSession, table: Table)
     stored = engine.row_store.table(table.id)
     if stored is None or stored.readable is None:
         return []
-    tx, time_slice, mismatches = engine.begin(ctx, isolation="REPEATABLE-READ"), TimeSlice(ctx), list[Key]()
-    # Keeping every key would need as much memory as the table, so extra rows are found by counting keys per bucket.
-    counts: Counter[int] = Counter()
+    tx = engine.begin(ctx, isolation="REPEATABLE-READ")
     try:
-        names = ", ".join(quote(column.name) for column in table.columns)
-        stream = await query_stream(tx, f"SELECT {names} FROM {table.physical_name}", tables=[table])
-        try:
-            async for rows in stream:
-                for row in rows:
-                    if time_slice.is_over():
-                        await time_slice.yield_now()
-                    key = stored.keys.row_key(row)
-                    found = await read_cached(engine.executor, partial(stored.get, key, tx.snapshot_lsn), tx.ctx)
-                    counts[hash(key) % _BUCKETS] += found is None or len(found)
-                    if found is not None and list(found) != [row] and len(mismatches) < _MAX_REPORTED:
-                        mismatches.append(key)
-        finally:
-            await stream.aclose()
-        async for key in _scan_keys(tx, stored, time_slice):
-            counts[hash(key) % _BUCKETS] -= 1
-        if min(counts.values(), default=0) < 0:
-            async for key in _scan_keys(tx, stored, time_slice):
-                is_suspect = counts[hash(key) % _BUCKETS] < 0 and len(mismatches) < _MAX_REPORTED
-                if is_suspect and await get_from_duckdb(tx, table, key) is None:
-                    mismatches.append(key)
-        return mismatches
+        sums: Counter[int] = Counter()
+        for sign, read in ((1, _read_duckdb), (-1, _read_row_store)):
+            async with aclosing(read(tx, stored)) as rows:
+                async for key, row in rows:
+                    sums[hash(key) % _GROUPS] += sign * hash(repr(row))  # -1 and -2 have the same hash
+        groups = {group for group, difference in sums.items() if difference}
+        return await _compare_groups(tx, stored, groups) if groups else []
     finally:
         await tx.rollback()
 
 
-async def _scan_keys(tx: Transaction, stored: TableRows, time_slice: TimeSlice) -> AsyncIterator[Key]:
-    """Yield the table's keys in the row store, for as long as the row store can read them at `lsn`."""
+async def _compare_groups(tx: Transaction, stored: TableRows, groups: set[int]) -> list[Key]:
+    mismatches, counts = list[Key](), Counter[int]()
+    async with aclosing(_read_duckdb(tx, stored)) as rows:
+        async for key, row in rows:
+            if (group := hash(key) % _GROUPS) in groups and len(mismatches) < _MAX_REPORTED:
+                found = await read_cached(tx.engine.executor, partial(stored.get, key, tx.snapshot_lsn), tx.ctx)
+                counts[group] += found is None or len(found)
+                if found is not None and list(found) != [row]:
+                    mismatches.append(key)
+    async for key, _ in _read_row_store(tx, stored):
+        counts[hash(key) % _GROUPS] -= 1
+    if with_extra_rows := {group for group in groups if counts[group] < 0}:
+        async for key, _ in _read_row_store(tx, stored):
+            is_suspect = hash(key) % _GROUPS in with_extra_rows and len(mismatches) < _MAX_REPORTED
+            if is_suspect and await get_from_duckdb(tx, stored.keys.table, key) is None:
+                mismatches.append(key)
+    return mismatches
+
+
+async def _read_duckdb(tx: Transaction, stored: TableRows) -> AsyncGenerator[tuple[Key, Row], None]:
+    table, time_slice = stored.keys.table, TimeSlice(tx.ctx)
+    names = ", ".join(quote(column.name) for column in table.columns)
+    stream = await query_stream(tx, f"SELECT {names} FROM {table.physical_name}", tables=[table])
+    try:
+        async for rows in stream:
+            for row in rows:
+                if time_slice.is_over():
+                    await time_slice.yield_now()
+                yield stored.keys.row_key(row), row
+    finally:
+        await stream.aclose()
+
+
+async def _read_row_store(tx: Transaction, stored: TableRows) -> AsyncGenerator[tuple[Key, Row], None]:
+    """Yield the table's rows for as long as the row store can read them in the transaction's snapshot."""
     last: Key = ()
+    time_slice = TimeSlice(tx.ctx)
     while rows := await read_cached(
         tx.engine.executor,
         partial(stored.scan, 0, ((last, ()),), tx.snapshot_lsn, _BATCH_ROWS, offset=1 if last else 0),
         tx.ctx,
     ):
-        for last in map(stored.keys.row_key, rows):
-            yield last
+        for row in rows:
+            last = stored.keys.row_key(row)
+            yield last, row
         if time_slice.is_over():
             await time_slice.yield_now()
+
+
+async def find_mismatched_indexes(engine: Engine, ctx: ClientSession, table: Table) -> list[str]:
+    """Return the columns of each index of the row store that lacks an entry or has a wrong one.
+
+    Raises:
+        MySQLError: 1317 if the statement is killed, or 1030 if the runs can't be read.
+    """
+    stored = engine.row_store.table(table.id)
+    if stored is None or stored.readable is None or (copy := stored.copy) is None:
+        return []
+    check, layout, numbers = IndexCheck(copy.native), copy.layout, None
+
+    def try_step() -> list[int] | FetchError | StoreError | None:
+        try:
+            return check.step()
+        except (FetchError, StoreError) as error:
+            return error
+
+    while numbers is None:
+        # The chunk store may hang, so this takes none of the engine's threads.
+        step = asyncio.ensure_future(asyncio.to_thread(try_step))
+        await wait_unless_killed(ctx, step)
+        if isinstance(outcome := step.result(), Exception):
+            if isinstance(outcome, StoreError):
+                engine.row_store.file.on_failure(copy.store, outcome)
+            raise convert_fetch_error(outcome)
+        numbers = outcome
+    return [", ".join(layout.list_index_columns(number)) for number in numbers]

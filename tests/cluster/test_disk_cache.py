@@ -3,13 +3,19 @@
 from __future__ import annotations
 
 import hashlib
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
+from dataclasses import replace
 
+import pymysql
 import pytest
+from pymysql.constants import ER
 
-from tests.support.cluster import Cluster, wait_for
+from tests.support.cluster import Cluster, ask_process, wait_for
 from tests.support.grown.tables import numbers
+from tests.support.local_server import query
 from tests.support.seaweedfs import WEED, run_seaweedfs
+from tests.support.slow_proxy import SlowProxy
 
 pytestmark = [pytest.mark.cluster, pytest.mark.skipif(WEED is None, reason="not installed: seaweedfs")]
 
@@ -52,7 +58,7 @@ def test_data_beyond_the_limit_survives_a_failover_and_is_cloned_before_it_is_co
 
         def is_served():
             assert cluster.query(f"SELECT n FROM d.t WHERE id = {KEY.format(2)}") == [(0,)]  # this asks for a load
-            return cluster.query("SHOW GLOBAL STATUS LIKE 'Innodb_buffer_pool_pages_data'")[0][1] != "0"
+            return "not_in_row_store" not in str(cluster.query("EXPLAIN SELECT n FROM d.t WHERE id = '2'"))
 
         wait_for(is_served, 60, "the table's load")
         assert not any(one["unfit_tables"] for one in cluster.status()["instances"])
@@ -66,3 +72,53 @@ def test_data_beyond_the_limit_survives_a_failover_and_is_cloned_before_it_is_co
         assert cluster.cli("snapshot", "list").stdout == "there are no snapshots\n"
         cluster.assert_clean_logs()
         clone.assert_clean_logs()
+
+
+def test_a_bucket_that_hangs_or_is_absent_affects_only_the_statements_that_need_it(tmp_path):
+    config = '[engine]\ncache_file_bytes = "12M"\nrow_store_bytes = "4M"\n'
+    lookup = "SELECT LENGTH(s) FROM d.t WHERE id = {}".format
+    with run_seaweedfs(tmp_path / "bucket") as seaweed, closing(SlowProxy(seaweed.endpoint)) as proxy:
+        config += replace(seaweed, endpoint=proxy.endpoint).format_config("one")
+        with closing(Cluster(tmp_path, readers=0, config=config)) as cluster, ThreadPoolExecutor(1) as pool:
+            cluster.start()
+
+            def read_status(name):
+                return int(query(other, f"SHOW GLOBAL STATUS LIKE 'Aurora_{name}'")[0][1])
+
+            def assert_error(number, run):
+                with pytest.raises(pymysql.MySQLError) as caught:
+                    run()
+                assert caught.value.args[0] == number
+
+            cluster.query("CREATE DATABASE d")
+            cluster.query("CREATE TABLE d.t (id INT PRIMARY KEY, s TEXT)")
+            cluster.query(f"INSERT INTO d.t SELECT n, CONCAT(SHA2(n, 512), SHA2(-n, 512)) FROM {numbers(100_000)} q")
+            ask_process(cluster.data_dir, cluster.writer(), "checkpoint", 120)
+            cluster.stop()
+            # The next process then has no block of the table.
+            (cluster.data_dir / "instances" / "instance-1" / "row-store").unlink()
+            cluster.start()
+            session, other = (cluster.connect(autocommit=True) for _ in range(2))
+            wait_for(lambda: "opened the row store of the checkpoint" in cluster.logs(), 60, "the row store")
+            native = read_status("native_statements")
+            wait_for(
+                lambda: query(session, lookup(1)) and read_status("native_statements") > native + 1, 60, "the core"
+            )
+
+            with seaweed.paused():
+                fetches = read_status("row_store_fetches")
+                waiting = pool.submit(query, session, lookup(30_000))
+                wait_for(lambda: read_status("row_store_fetches") > fetches, 30, "a request")
+                query(other, "UPDATE d.t SET s = 'new' WHERE id = 1")
+                assert query(other, lookup(1)) == [(3,)] and not waiting.done()
+                query(other, f"KILL QUERY {session.thread_id()}")
+                assert_error(ER.QUERY_INTERRUPTED, lambda: waiting.result(20))
+                query(session, "SET max_execution_time = 100")
+                assert_error(3024, lambda: query(session, lookup(50_000)))
+            with proxy.absent():
+                assert_error(ER.GET_ERRNO, lambda: query(other, lookup(70_000)))
+                with pytest.raises(pymysql.MySQLError, match=f"{ER.GET_ERRNO}|{ER.DUP_ENTRY}"):
+                    query(other, "INSERT INTO d.t VALUES (80000, 'twice')")
+            assert query(other, lookup(90_000)) == [(256,)]
+            assert query(other, "CHECK TABLE d.t EXTENDED") == [("d.t", "check", "status", "OK")]
+            assert "is discarded" not in cluster.logs()

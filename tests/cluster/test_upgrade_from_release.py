@@ -114,13 +114,13 @@ def run_release(directory: Path, release: Path, arguments: list[str]) -> subproc
     return subprocess.run(command, cwd=directory, env=environment, capture_output=True, text=True, timeout=60)
 
 
-def check_refusals(directory: Path, release: Path) -> None:
+def check_refusals(directory: Path, release: Path, data_message: str, export_message: str) -> None:
     """Check that the release refuses the stopped cluster, its clone and its export, and changes none of them."""
     for source, arguments, message in (
-        ("data", "start --port=0 --reader-port=0 --data-dir=data", "has format 7"),
-        ("data", "snapshot delete new --data-dir=data", "has format 7"),
-        ("clone", "start --port=0 --reader-port=0 --data-dir=clone", "has format 7"),
-        ("export", "snapshot restore --from=export --target-dir=restored --data-dir=none", "has manifest format 5"),
+        ("data", "start --port=0 --reader-port=0 --data-dir=data", data_message),
+        ("data", "snapshot delete new --data-dir=data", data_message),
+        ("clone", "start --port=0 --reader-port=0 --data-dir=clone", data_message),
+        ("export", "snapshot restore --from=export --target-dir=restored --data-dir=none", export_message),
     ):
         before = read_files(directory / source)
         done = run_release(directory, release, arguments.split())
@@ -308,7 +308,7 @@ def test_an_older_release_refuses_stored_deltas_and_deletes_nothing(tmp_path: Pa
                 assert connection.execute(sql).fetchall() == [(2,)]
 
             before = store.names("one")
-            check_refusals(tmp_path, refused_release)
+            check_refusals(tmp_path, refused_release, "has format 7", "has manifest format 5")
             for arguments in (["restore", *bucket, "--to=now", "restored"], ["backup", "verify", *bucket]):
                 done = run_release(tmp_path, refused_release, arguments)
                 output = done.stdout + done.stderr
@@ -323,6 +323,37 @@ def test_an_older_release_refuses_stored_deltas_and_deletes_nothing(tmp_path: Pa
             restored.start()
             assert restored.query("SELECT id, v FROM d.t WHERE id IN (1, 2)") == [(1, 7)]
             assert restored.query(totals) == [(400 * 400 - 1, 7)]
+
+
+@needs_programs("git")
+def test_the_last_release_refuses_shared_runs_and_deletes_nothing(tmp_path: Path, installed_release: Path) -> None:
+    with object_store() as store:
+        url = store.medium("one").url
+        bucket = ["--from", url, "--endpoint", store.endpoint, "--allow-http"]
+        config = f'[chunk_store]\nurl = "{url}"\nendpoint = "{store.endpoint}"\nallow_http = true\n'
+        with closing(Cluster(tmp_path, readers=0, config=config)) as cluster:
+            cluster.start()
+            wait_for(lambda: ClusterFormats(cluster.data_dir).is_active(Format.SHARED_RUNS), 30, "the format")
+            for sql in ("CREATE DATABASE d", *FILL_LARGE_TABLE.format("t").split(";")):
+                cluster.query(sql)
+            ask_process(cluster.data_dir, "instance-1", "checkpoint", 60)
+            for arguments in (
+                ("snapshot", "create", "new"),
+                ("snapshot", "export", "new", str(tmp_path / "export")),
+                ("clone", str(tmp_path / "clone")),
+            ):
+                cluster.cli(*arguments).check_returncode()
+            cluster.kill_everything()
+        checkpoints = CheckpointStore(cluster.data_dir / "volume", "", backend=store.medium("one"), is_local=True)
+        assert checkpoints.snapshot("new").run_chunks
+
+        before = store.names("one")
+        check_refusals(tmp_path, installed_release, Format.SHARED_RUNS, Format.SHARED_RUNS)
+        for arguments in (["restore", *bucket, "--to=now", "restored"], ["backup", "verify", *bucket]):
+            done = run_release(tmp_path, installed_release, arguments)
+            output = done.stdout + done.stderr
+            assert done.returncode == 1 and Format.SHARED_RUNS in output and "Traceback" not in output, output
+        assert store.names("one") == before
 
 
 @needs_programs("git")

@@ -109,7 +109,7 @@ class InstanceReporter:
             "is_warm": warming.is_warm and not engine.column_store.file.should_hydrate,
             "row_store": warming.activity.value,
             "has_tables": warming.has_tables,
-            "unfit_tables": [{"table": name, "limit": limit} for name, limit in engine.row_store.unfit.report],
+            "unfit_tables": [{"table": name, "limit": limit} for name, limit in engine.row_store.loader.list_unfit()],
             "row_store_cache": {
                 "hit_percent": round(100 * (1 - fetches.blocks / reads), 1) if reads else None,
                 "fetches": fetches.requests,

@@ -200,6 +200,10 @@ class StoreLayout:
         splitters = [one and one.splitter for one in map(self.inversions.get, range(len(self.indexes)))]
         return self.kinds, len(columns), derived, self.indexes, splitters
 
+    def list_index_columns(self, number: int) -> list[str]:
+        positions = [*range(len(self.table.columns)), *(one.position for one in self._derived.values())]
+        return [self.table.columns[positions[position]].name for position, _ in self.indexes[number]]
+
     def name_indexes(self) -> list[list[tuple[str, str]]]:
         """Describe each index by what stays the same when the table is altered: its stored columns, and their keys."""
         table, width, derived = self.table, len(self.table.columns), list(self._derived.values())

@@ -36,16 +36,6 @@ def must_stay(table: Table, rows: int) -> bool:
 
 
 @dataclass(slots=True)
-class FailedFit:
-    """The limit that a table's load has exceeded, and the sizes of that table and of the other large ones."""
-
-    limit_name: str
-    limit_bytes: int
-    rows: int
-    other_rows: int
-
-
-@dataclass(slots=True)
 class LoadPolicy:
     """Tracks the demand for one table. `rows` is an estimate, and 0 until the table has been counted."""
 
@@ -56,9 +46,6 @@ class LoadPolicy:
     is_permanent: bool = False
     #: The last load has failed, or the table has had to leave the store since.
     has_failed: bool = False
-    #: The table is not loaded, because it doesn't fit. `failed_fit` stays until a load succeeds.
-    is_unfit: bool = False
-    failed_fit: FailedFit | None = None
     _hits_at_load: int = 0
     #: The number of hits, and since when it has not changed.
     _last_use: tuple[int, float] | None = None
@@ -80,13 +67,11 @@ class LoadPolicy:
         return (self.is_small or self.is_wanted) and not self.is_suspended(now_s)
 
     def is_suspended(self, now_s: float) -> bool:
-        return self.is_unfit or now_s < self._retry_at_s
+        return now_s < self._retry_at_s
 
     def record_load(self, hits: int) -> None:
         """Start counting afresh. `hits` is the number of reads that the row store has served so far."""
         self.misses, self.has_failed, self._hits_at_load, self._last_use = 0, False, hits, None
-        self.is_unfit = False
-        self.failed_fit = None
 
     def check_unused(self, hits: int, now_s: float) -> bool:
         """Return True if no call for a long time has seen another number of `hits`."""
@@ -98,10 +83,6 @@ class LoadPolicy:
         """Let the searches since the load count towards the next one."""
         self.misses += hits - self._hits_at_load
         self.rows, self._hits_at_load = 0, hits
-
-    def record_unfit(self, failed_fit: FailedFit) -> None:
-        self.has_failed = self.is_unfit = True
-        self.failed_fit = failed_fit
 
     def record_failure(self, now_s: float) -> None:
         self.misses, self.has_failed = 0, True

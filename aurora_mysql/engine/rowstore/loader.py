@@ -14,13 +14,12 @@ from contextlib import closing
 import duckdb
 import pyarrow as pa
 
-from aurora_mysql.core._native import Filler, Records, Store, StoreError, Table, UnstorableError
+from aurora_mysql.core._native import Filler, Records, Store, StoreError, StoreFullError, Table
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
 from aurora_mysql.engine.rowstore.pauses import Pauses
 from aurora_mysql.engine.rowstore.store_file import StoreFile
 from aurora_mysql.engine.rowstore.table_copy import STORE_ERRORS, TableCopy, count_rows
 from aurora_mysql.engine.rowstore.table_rows import TableRows
-from aurora_mysql.engine.rowstore.unfit_tables import UnfitTables
 from aurora_mysql.engine.rowstore.value_sizes import estimate_text_bytes, measure_largest_row
 from aurora_mysql.engine.rowstore.workers import Workers
 from aurora_mysql.util.lsn import Lsn
@@ -31,10 +30,8 @@ _LOAD_BYTES = 8 << 20
 _FETCH_ROWS = 4096
 #: `Records` takes this much more for a row than the file needs at least.
 _SLOT_BYTES = 24
-
-
-class _NoRoomError(UnstorableError):
-    """A table is too large for the store."""
+#: The list of the tables that don't fit is part of a heartbeat, which is one datagram.
+_MAX_LISTED = 10
 
 
 class TableLoader:
@@ -46,14 +43,19 @@ class TableLoader:
         workers: Workers,
         apply_queue: ApplyQueue,
         get_changed_lsn: Callable[[int], Lsn],
-        unfit: UnfitTables,
     ) -> None:
-        self._unfit = unfit
         self._file, self._workers, self._column_store = file, workers, workers.column_store
         self._apply_queue, self._get_changed_lsn = apply_queue, get_changed_lsn
         #: Cleared while a checkpoint may bring the large tables.
         self.allows_large = asyncio.Event()
         self.allows_large.set()
+        #: The tables whose last load has run out of room, each with the name of the limit.
+        self.exceeded_limits: dict[TableRows, str] = {}
+
+    def list_unfit(self) -> list[tuple[str, str]]:
+        """Return the names of some tables that don't fit, each with its limit. Any thread may call this."""
+        tables = [(stored.keys.table, limit) for stored, limit in self.exceeded_limits.copy().items()]
+        return [(f"{one.database}.{one.name}", limit) for one, limit in tables if not one.is_rebuild][:_MAX_LISTED]
 
     def is_deferred(self, stored: TableRows) -> bool:
         is_absent = stored.loading is None and stored.copy is None
@@ -72,8 +74,9 @@ class TableLoader:
     async def _run(self, stored: TableRows) -> None:
         try:
             await self._load(stored)
-        except _NoRoomError:
-            self._unfit.exclude(stored)
+        except StoreFullError:
+            self.exceeded_limits[stored] = self._file.limit_name
+            stored.suspend(f"it doesn't fit: increase {self._file.limit_name}")
         except STORE_ERRORS as error:
             if isinstance(error, StoreError) and stored.copy is not None:
                 self._file.on_failure(stored.copy.store, error)
@@ -96,8 +99,6 @@ class TableLoader:
         async with self._workers.small_jobs if policy.is_small else self._workers.large_jobs:
             while (store := self._file.store) is None:
                 await self._workers.run(self._file.create)
-            if not policy.is_small:
-                self._file.unsaved_table_id = table.id
             store.advance(*self._file.position)
             native = store.create_table(stored.layout.schema)
             copy = TableCopy(self._file, self._workers, store, native, stored.layout, policy.rows)
@@ -113,6 +114,7 @@ class TableLoader:
             self._file.schedule_flush()
             copy.complete(self._get_changed_lsn(table.id))
             policy.record_load(stored.hits)
+            self.exceeded_limits.pop(stored, None)
 
     async def _fill(self, stored: TableRows, store: Store, native: Table) -> None:
         filler, parts = native.begin_load(self._file.path.parent), self._encode(stored, store, native)
@@ -177,7 +179,7 @@ class TableLoader:
 
     def _check_room(self, store: Store, table_bytes: int) -> None:
         if table_bytes > self._file.update_limit(store) and not self._file.may_overflow():
-            raise _NoRoomError("the table doesn't fit")
+            raise StoreFullError("the table doesn't fit")
 
     def _fetch(self, stored: TableRows) -> Generator[pa.RecordBatch, None, None]:
         if self._is_unwritten(stored):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from aurora_mysql.core._native import FetchError, Store, StoreError
+from aurora_mysql.core._native import Store, StoreError
 from aurora_mysql.engine.rowstore.saved_state import Saver
 from aurora_mysql.engine.rowstore.store_file import StoreFile
 from aurora_mysql.engine.rowstore.workers import Workers
@@ -26,8 +26,6 @@ async def merge_regularly(file: StoreFile, workers: Workers, saver: Saver) -> No
             return False
         try:
             has_merged = await workers.run(run_step, store)
-        except FetchError:
-            return False  # a merge repeats its fetches until the store is closed or discarded
         except (StoreError, OSError) as error:
             file.on_failure(store, error)
             return False

@@ -25,7 +25,6 @@ from aurora_mysql.engine.rowstore.hot_keys import HotKeys, list_hot_keys, warm_t
 from aurora_mysql.engine.rowstore.load_policy import Coverage, must_stay
 from aurora_mysql.engine.rowstore.loader import TableLoader
 from aurora_mysql.engine.rowstore.merger import merge_regularly
-from aurora_mysql.engine.rowstore.read_ahead import read_ahead_regularly
 from aurora_mysql.engine.rowstore.redefinition import plan_more_indexes, plan_redefinition
 from aurora_mysql.engine.rowstore.save_schedule import SAVE_INTERVAL_S, SaveSchedule
 from aurora_mysql.engine.rowstore.saved_state import Export, SavedState, Saver, open_saved_state, open_shared_state
@@ -34,7 +33,6 @@ from aurora_mysql.engine.rowstore.store_file import StoreFile
 from aurora_mysql.engine.rowstore.table_changes import TableChanges
 from aurora_mysql.engine.rowstore.table_copy import TableCopy, count_rows, estimate_growth
 from aurora_mysql.engine.rowstore.table_rows import MAX_WAIT_S, TableRows
-from aurora_mysql.engine.rowstore.unfit_tables import UnfitTables
 from aurora_mysql.engine.rowstore.warming import Activity, Warming, is_large
 from aurora_mysql.engine.rowstore.workers import Workers
 from aurora_mysql.engine.time_slice import wait_unless_killed
@@ -91,12 +89,11 @@ class RowStore:
         self._workers = Workers(executor, column_store)
         self.changes = TableChanges(get_horizon_lsn, collector.collect)
         self._tables: dict[int, TableRows] = {}
-        self.unfit = UnfitTables(self.file, options, self._tables, self._estimate_rows)
-        self.loader = TableLoader(self.file, self._workers, apply_queue, self.changes.changed_lsn, self.unfit)
+        self.loader = TableLoader(self.file, self._workers, apply_queue, self.changes.changed_lsn)
         self.warming = Warming(self.loader, self._tables, self.table, self._estimate_rows)
         self.saver = Saver(self.file, self._workers, redo.volume_id if redo else "", self._list_saveable)
         #: The saved tables while they catch up, the task that runs that, and since when statements wait for it.
-        self._catch_up: tuple[CatchUp, asyncio.Task[None]] | None = None
+        self._catch_up: tuple[CatchUp, asyncio.Task[str | None]] | None = None
         self._catch_up_awaited_s: float | None = None
         self._services: list[asyncio.Task[None]] = []
         #: The LSN of the last schema change that was installed. It may not be in the catalog yet.
@@ -113,13 +110,10 @@ class RowStore:
         """Start catching up with what the previous process has saved, and saving. This precedes all commits."""
         self._start_service(self._evict_regularly())
         self._start_service(merge_regularly(self.file, self._workers, self.saver))
-        self._start_service(read_ahead_regularly(self.file, self._workers))
         sizes = await self._workers.run(self._workers.column_store.table_rows)
         if self.redo is not None:
-            await self.unfit.restore(self.table)
             await self._open_saved(self.redo)
         self._set_sizes(sizes)
-        self._start_service(self.unfit.review_regularly())
         self.warming.update()
 
     def _estimate_rows(self, stored: TableRows) -> int:
@@ -170,10 +164,12 @@ class RowStore:
         saved = await asyncio.to_thread(open_shared_state, store, root)
         if replaces:
             await warm_tables([(one.native, one.layout.table.id) for one in saved.tables], await self.list_hot_keys())
-        if store is self.file.store:
-            store.advance(*self.file.position)
-            self._start_catch_up(saved, redo, replaces=replaces)
-            await self.wait_until_caught_up()
+        if store is not self.file.store:
+            raise StorageError("the row store was discarded meanwhile")
+        store.advance(*self.file.position)
+        await asyncio.wait((task := self._start_catch_up(saved, redo, replaces=replaces),))
+        if failure := "the row store was discarded" if task.cancelled() else task.result():
+            raise StorageError(f"it can't catch up: {failure}")
 
     def list_large_tables(self) -> list[tuple[Table, int]]:
         """Return the large tables that the store has, with their ids."""
@@ -199,13 +195,14 @@ class RowStore:
             await asyncio.sleep(_EXPORT_POLL_S)
         return None
 
-    def _start_catch_up(self, saved: SavedState, redo: RedoSource, *, replaces: bool) -> None:
+    def _start_catch_up(self, saved: SavedState, redo: RedoSource, *, replaces: bool) -> asyncio.Task[str | None]:
         assert self._catch_up is None
         self._catch_up_awaited_s = None
         catch_up = CatchUp(saved, redo, self.file.position, self.file, self._workers)
         self._catch_up = catch_up, self._workers.start(self._run_catch_up(catch_up, saved, replaces=replaces))
         if not replaces:
             self.warming.pause(catch_up.measure_share)
+        return self._catch_up[1]
 
     async def wait_until_caught_up(self) -> None:
         """Wait until the catch-up of a saved state has succeeded or failed."""
@@ -220,7 +217,8 @@ class RowStore:
         self._services.append(asyncio.create_task(work, name="row-store"))
         self._services[-1].add_done_callback(report)
 
-    async def _run_catch_up(self, catch_up: CatchUp, saved: SavedState, *, replaces: bool) -> None:
+    async def _run_catch_up(self, catch_up: CatchUp, saved: SavedState, *, replaces: bool) -> str | None:
+        """Return the reason for a failure."""
         began_s = time.monotonic()
         try:
             copies = await catch_up.run(lambda: self.changes.schema_lsn >= self._installed_schema_lsn)
@@ -234,10 +232,9 @@ class RowStore:
             )
         except (StorageError, OSError) as error:
             self._catch_up = None
-            if saved.is_shared:
-                log.info("the row store of a checkpoint can't catch up: %s", error)
-            else:
+            if not saved.is_shared:
                 self._replace_store(saved.store, error, may_be_full=False)
+            return str(error)
         finally:
             self._catch_up = None
             catch_up.abandon()
@@ -246,6 +243,7 @@ class RowStore:
                     stored.policy.want()
                     self.warming.watch(table.id)
             self.warming.resume()
+        return None
 
     def _adopt(self, copy: TableCopy, min_lsn: Lsn, *, replaces: bool) -> None:
         stored = self.table(copy.layout.table.id)
@@ -257,6 +255,7 @@ class RowStore:
         if stored.copy or stored.loading:
             copy.drop()
             return
+        self.loader.exceeded_limits.pop(stored, None)
         stored.policy.rows = copy.rows
         stored.policy.record_load(stored.hits)
         copy.complete(min_lsn)
@@ -389,7 +388,9 @@ class RowStore:
                 has_waited_for_load = True
         return stored.readable is not None
 
-    async def _wait_for_catch_up(self, ctx: Interruptible | None, task: asyncio.Task[None], max_wait_s: float) -> None:
+    async def _wait_for_catch_up(
+        self, ctx: Interruptible | None, task: asyncio.Task[str | None], max_wait_s: float
+    ) -> None:
         self._catch_up_awaited_s = self._catch_up_awaited_s or time.monotonic()
         if (wait_s := self._catch_up_awaited_s + max_wait_s - time.monotonic()) > 0:
             await wait_unless_killed(ctx, task, wait_s)
@@ -431,6 +432,7 @@ class RowStore:
         self._collect_hits()
         old_tables = [stored for table in replaced if (stored := self._tables.pop(table.id, None)) is not None]
         for old in old_tables:
+            self.loader.exceeded_limits.pop(old, None)
             copy = old.copy
             redefinition = plan_redefinition(copy.last_layout, commit) if copy and copy.is_complete else None
             stored = None if redefinition is None else self.table(redefinition.layout.table.id)
@@ -556,7 +558,6 @@ class RowStore:
         error.__traceback__ = None
         if store is not self.file.store:
             return
-        unfit = self.unfit.find_cause(error)
         self.file.discard(error)
         if self.file.shared is not None:
             self.warming.defer_large_loads()
@@ -564,9 +565,7 @@ class RowStore:
             self._catch_up[1].cancel()
         self._collect_hits()
         sizes = {stored: stored.copy.rows for stored in self._tables.values() if stored.copy}
-        if unfit is not None:
-            self.unfit.exclude(unfit)
-        elif sizes and may_be_full:
+        if sizes and may_be_full:
             max(sizes, key=sizes.__getitem__).suspend(error)
         for stored in sizes:
             stored.unload()

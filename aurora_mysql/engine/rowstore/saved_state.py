@@ -205,9 +205,6 @@ class Saver:
             return store.save(self._volume_id, notes, spares_disk)
 
         is_saved = await self._workers.run(save)
-        has_new_table = any([copy.last_layout.table.id == self._file.unsaved_table_id for copy in copies])
-        if is_saved and has_new_table and store is self._file.store:
-            self._file.unsaved_table_id = None
         self._saved = summary if is_saved else None
         return is_saved
 

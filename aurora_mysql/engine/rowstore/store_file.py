@@ -14,7 +14,7 @@ from concurrent.futures import Executor
 from pathlib import Path
 from typing import IO, NamedTuple
 
-from aurora_mysql.core._native import FetchError, Filler, Store, StoreError
+from aurora_mysql.core._native import FetchError, Filler, Store, StoreError, StoreFullError
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rowstore.shared_files import SharedFiles
@@ -85,13 +85,9 @@ class StoreFile:
         self._path = self.path if is_kept else None
         #: The LSN and the time of the last commit that the engine has installed.
         self.position = ZERO_LSN, 0
-        #: Set when a saved file is opened, until read_ahead.py has noticed that.
-        self.has_opened = asyncio.Event()
         #: The file's last size limit, and the setting or the resource that has set it.
         self.limit_bytes = 0
         self.limit_name = ""
-        #: The id of the last table whose load has begun, until it is saved. Its pages may so far be only in the cache.
-        self.unsaved_table_id: int | None = None
         #: Called on any thread with the space that the file takes on the disk.
         self.on_resize: Callable[[int], None] = lambda _: None
         self._directory, self._options, self._executor = directory, options, executor
@@ -108,10 +104,20 @@ class StoreFile:
         self._flushing: asyncio.Future[None] | None = None
         self._needs_flush = False
         self._earlier_reads, self._earlier_fetches = 0, FetchCounts(0, 0, 0)
+        self._earlier_written_bytes = 0
 
     @property
     def size_bytes(self) -> int:
         return 0 if self.store is None or self._is_in_memory else self.store.file_bytes
+
+    @property
+    def run_bytes(self) -> int:
+        """The size of all runs, wherever they are."""
+        return 0 if self.store is None else sum([one.size_bytes for one in self.store.list_files()])
+
+    @property
+    def written_bytes(self) -> int:
+        return self._earlier_written_bytes + (0 if self.store is None else self.store.written_bytes)
 
     @property
     def memory_bytes(self) -> int:
@@ -187,7 +193,6 @@ class StoreFile:
         with self._open_lock:
             self.store, self._is_in_memory = store, False
         store.advance(*self.position)
-        self.has_opened.set()
 
     def _open(self, file: IO[bytes], *, is_in_memory: bool) -> Store:
         cache_bytes = self._options.row_store_bytes * (1 if is_in_memory else 3) // 4
@@ -207,7 +212,7 @@ class StoreFile:
         """Drop the store and delete its file, whose space is freed with the last reference to one of its tables."""
         if reason is not None:
             # An encrypted cluster's log hides the text of exceptions. The store's own errors quote no user data.
-            is_own = type(reason) in (StoreError, StorageError)
+            is_own = type(reason) in (StoreError, StoreFullError, StorageError)
             log.warning("the row store's file is discarded: %s", str(reason) if is_own else reason)
         with self._open_lock:
             self._release()
@@ -232,8 +237,8 @@ class StoreFile:
     def _release(self) -> None:
         if self.store is not None:
             self.store.stop_fetching()
+        self._earlier_written_bytes = self.written_bytes
         self._earlier_reads, self._earlier_fetches, self.store = self.reads, self.fetches, None
-        self.unsaved_table_id = None
         self._cancel_timer()
 
     def update_limit(self, store: Store) -> int:
@@ -260,10 +265,6 @@ class StoreFile:
         shared = self.shared
         is_useful = shared is not None and (self.limit_name != _FREE_SPACE or shared.checkpoints.location.is_bucket)
         return shared is not None and is_useful and shared.is_active()
-
-    def measure_limit(self) -> int:
-        """Return the size that the file could reach now. Call this on a worker thread. Raises StoreError or OSError."""
-        return max(self._measure_disk_limit(self.size_bytes), self._memory_file_limit_bytes)
 
     def _name_limit(self, disk_limit_bytes: int) -> str:
         options = self._options

@@ -11,7 +11,16 @@ from itertools import groupby, takewhile
 import duckdb
 import pyarrow as pa
 
-from aurora_mysql.core._native import FetchError, Installer, Records, Store, StoreError, Table, UnstorableError
+from aurora_mysql.core._native import (
+    FetchError,
+    Installer,
+    Records,
+    Store,
+    StoreError,
+    StoreFullError,
+    Table,
+    UnstorableError,
+)
 from aurora_mysql.engine.commit_log import MAX_INLINE_ENCODED_ROWS
 from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.engine.rowstore.layout import Batch, StoreLayout
@@ -288,9 +297,9 @@ class TableCopy:
             while filler.build():
                 yield True
                 self._file.update_limit(self.store)
-        except UnstorableError as error:
+            self._file.finish_fill(self.store, filler, pause)
+        except (UnstorableError, StoreFullError) as error:
             raise ReloadError(error) from None
-        self._file.finish_fill(self.store, filler, pause)
 
 
 def _split_changes(changes: list[TableChange], rows: int) -> Iterator[TableChange]:

@@ -22,9 +22,9 @@ class Workers:
         self.large_jobs, self.small_jobs = asyncio.Semaphore(1), asyncio.Semaphore(4)
         #: Prefetches pause for long, so no load waits for them.
         self.prefetches = asyncio.Semaphore(1)
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._tasks: set[asyncio.Task[object]] = set()
 
-    def start(self, work: Coroutine[object, None, None]) -> asyncio.Task[None]:
+    def start(self, work: Coroutine[object, None, _Result]) -> asyncio.Task[_Result]:
         task = asyncio.create_task(work, name="row-store")
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)

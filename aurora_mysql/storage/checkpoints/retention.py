@@ -21,6 +21,9 @@ MIN_CHECKPOINTS = 2
 #: Restoring an instant replays redo that spans at most this fraction of its age (or one checkpoint interval).
 REPLAY_SHARE = 0.5
 
+#: The runs of all checkpoints may have this many times the chunks of the newest ones.
+_RUNS_FACTOR = 3
+
 _MIN_PROOF_INTERVAL_US, _MAX_PROOF_INTERVAL_US = 3600 * 10**6, 86_400 * 10**6
 
 
@@ -86,6 +89,17 @@ def choose_expired(
     base_lsn = max((point.lsn for point in complete if point.time_us <= now_us - window_us), default=0)
     readable_lsns, oldest_lsn = {point.lsn for point in readable}, min((base_lsn, *kept))
     return {lsn for lsn in lsns if lsn not in kept and (lsn in readable_lsns or lsn < oldest_lsn)}
+
+
+def choose_without_runs(checkpoints: Iterable[Checkpoint]) -> list[Checkpoint]:
+    """Return the older checkpoints that should give up their runs, because merges have replaced too many of those."""
+    with_runs = sorted((one for one in checkpoints if one.runs is not None), key=lambda one: one.lsn, reverse=True)
+    kept = set[str]()
+    for position, checkpoint in enumerate(with_runs):
+        kept.update(checkpoint.run_chunks)
+        if position >= MIN_CHECKPOINTS and len(kept) > _RUNS_FACTOR * len(with_runs[0].run_chunks):
+            return with_runs[position:]
+    return []
 
 
 def is_proof_due(newest: Checkpoint, proved: Checkpoint | None, now_us: int, window_us: int) -> bool:

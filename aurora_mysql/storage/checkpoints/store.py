@@ -31,6 +31,7 @@ from aurora_mysql.storage.checkpoints.retention import (
     MIN_CHECKPOINTS,
     Retention,
     choose_expired,
+    choose_without_runs,
     correct_times,
     needs_empty_database,
     to_points,
@@ -528,7 +529,7 @@ class CheckpointStore:
         return {lsn for lsn, count in self.manifests.count_stores_by_lsn().items() if count == len(self._stores)}
 
     def _apply_retention(self, now_us: int) -> tuple[list[Checkpoint], list[Checkpoint]]:
-        """Drop the checkpoints that have expired. Return the retained ones and the dropped ones."""
+        """Drop the checkpoints and runs that have expired. Return the retained states and the dropped ones."""
         checkpoints, window_us = self._read_checkpoints(), round(self.retention.window_s * 1e6)
         clock = self.clock.read_history()
         points = correct_times(to_points(checkpoints), clock, now_us)
@@ -537,7 +538,13 @@ class CheckpointStore:
         keys = {f"{CHECKPOINTS}/{to_manifest_name(lsn)}.json" for lsn in expired}
         self.manifests.drop(CHECKPOINTS, lambda key: key in keys or key.endswith(".tmp"))
         retained = [one for one in checkpoints if one.lsn not in expired]
-        return retained, [one for one in checkpoints if one.lsn in expired]
+        with_runs = choose_without_runs(retained)
+        for checkpoint in with_runs:
+            # If a store misses this write, the later time tells the two manifests apart.
+            reduced = dataclasses.replace(checkpoint, runs=None, created_us=checkpoint.created_us + 1)
+            self.manifests.write(CHECKPOINTS, to_manifest_name(checkpoint.lsn), reduced)
+            retained[retained.index(checkpoint)] = reduced
+        return retained, [*with_runs, *(one for one in checkpoints if one.lsn in expired)]
 
     def _gc_lock(self) -> LocalGcLock | DistributedGcLock:
         if self._is_local:

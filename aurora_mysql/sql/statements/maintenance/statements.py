@@ -9,7 +9,7 @@ import duckdb
 from aurora_mysql.catalog.duckdb_schema import has_old_keys, list_inexact_columns
 from aurora_mysql.catalog.model import ColumnType, Table
 from aurora_mysql.engine.duplicate_rows import describe_duplicates
-from aurora_mysql.engine.verify import find_mismatched_keys
+from aurora_mysql.engine.verify import find_mismatched_indexes, find_mismatched_keys
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.access.privileges import accounts_of, has_privilege
 from aurora_mysql.sql.context.plan import Plan, PlanContext
@@ -53,7 +53,12 @@ async def _check_rows(plan_ctx: PlanContext, ctx: SessionContext, table: Table) 
     """Return the findings of CHECK TABLE ... EXTENDED."""
     duplicates = await describe_duplicates(plan_ctx.engine, ctx, table)
     differing = await find_mismatched_keys(plan_ctx.engine, ctx, table)
-    return [*duplicates, *(f"Memory and DuckDB differ at key {key}" for key in differing)]
+    indexes = await find_mismatched_indexes(plan_ctx.engine, ctx, table)
+    return [
+        *duplicates,
+        *(f"Memory and DuckDB differ at key {key}" for key in differing),
+        *(f"The row store's index of ({columns}) doesn't match its rows" for columns in indexes),
+    ]
 
 
 def _describe_missing(services: InstanceServices, keyword: str, database: str, name: str) -> list[tuple[str, str]]:

@@ -5,13 +5,13 @@ import hashlib
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import AsyncMock
 
 import pymysql
 import pytest
 
 from aurora_mysql.core._native import MissedPages, PageCache, Store, call_without_waiting
-from aurora_mysql.engine.rowstore import read_ahead, row_store, store_file
+from aurora_mysql.engine.rowstore import store_file
 from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.sql.lower.rows import attempt
 from aurora_mysql.sql.statements.row_writer import requests
@@ -39,7 +39,6 @@ def cold(tmp_path_factory):
         return Store(file, secret, 0, limit_bytes, cache)
 
     with pytest.MonkeyPatch.context() as patch, ExitStack() as stack:
-        patch.setattr(row_store, "read_ahead_regularly", lambda *_: asyncio.Event().wait())
         server = stack.enter_context(run_local_server(tmp_path_factory.mktemp("cold")))
         patch.setattr(store_file, "Store", open_store)
         engine, rows = (
@@ -135,29 +134,3 @@ def test_other_sessions_commit_while_one_waits_for_a_page(cold, monkeypatch):
         assert not waiting.done()
         may_read.set()
         assert waiting.result(30) == [(288,)] * 30
-
-
-@pytest.mark.parametrize("fits", [True, False])
-def test_many_waits_make_the_kernel_cache_a_file_that_fits_in_memory(cold, monkeypatch, fits):
-    server, evict = cold
-    file, asked = server.services.engine.row_store.file, threading.Event()
-    monkeypatch.setattr(read_ahead, "available_bytes", lambda: asked.set() or file.size_bytes * (9 if fits else 1))
-    monkeypatch.setattr(read_ahead, "_CHECK_INTERVAL_S", 0)
-
-    async def check_once():
-        async def run_steps(steps):
-            list(steps)
-
-        file.has_opened = asyncio.Event()  # each case has its own event loop
-        task = asyncio.create_task(read_ahead.read_ahead_regularly(file, Mock(run_steps=run_steps)))
-        assert await asyncio.to_thread(asked.wait, 30)
-        task.cancel()
-
-    with server.connect() as client:
-        evict()
-        query(client, READS[1])
-        evict()
-        asyncio.run(check_once())
-        before = file.store.disk_waits
-        query(client, READS[1])
-        assert (file.store.disk_waits - before < 20) == fits

@@ -11,7 +11,7 @@ from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine import commit_log
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.ordering import load_collation
-from aurora_mysql.engine.rowstore import catch_up, layout, load_policy, read_ahead, save_schedule, table_copy
+from aurora_mysql.engine.rowstore import catch_up, layout, load_policy, save_schedule, table_copy
 from aurora_mysql.engine.rowstore.store_file import FILE_NAME, NEWEST
 from aurora_mysql.engine.transaction.row_reads import read_row
 from aurora_mysql.errors import QuorumLostError
@@ -165,21 +165,6 @@ def test_the_catch_up_waits_for_a_read_quorum_and_survives_a_shutdown(tmp_path, 
         await instance.start()
         await instance.assert_stored()
         assert instance.loads == ["t"]
-
-    with_restartable(tmp_path, work)
-
-
-def test_a_saved_file_is_read_ahead_before_any_statement_waits_for_it(tmp_path, monkeypatch):
-    passes, read_file = [], read_ahead._read_file
-    monkeypatch.setattr(read_ahead, "_read_file", lambda file: passes.append(file.size_bytes) or read_file(file))
-    monkeypatch.setattr(read_ahead, "_CHECK_INTERVAL_S", 3600)
-
-    async def work(instance):
-        await fill(instance)
-        assert not passes
-        await instance.restart()
-        await until(lambda: passes)
-        assert passes[0] > 0
 
     with_restartable(tmp_path, work)
 

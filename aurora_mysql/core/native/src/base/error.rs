@@ -4,7 +4,7 @@
 pub enum Error {
     /// The store's file is damaged or unreadable. The whole store must be replaced.
     Storage(String),
-    /// The store's file has reached its size limit.
+    /// The store's file has reached its size limit, or the disk is full.
     Full,
     /// A read at an old LSN has passed too many keys that it doesn't see.
     TooManyVersions,

@@ -9,6 +9,7 @@ mod counters;
 mod execution;
 mod frame;
 mod full_text;
+mod index_check;
 mod install;
 mod literals;
 mod locks;
@@ -47,6 +48,7 @@ use pyo3::prelude::*;
 use crate::base::error::Error;
 
 create_exception!(_native, StoreError, PyException);
+create_exception!(_native, StoreFullError, StoreError);
 create_exception!(_native, FetchError, PyException);
 create_exception!(_native, UnstorableError, PyException);
 
@@ -54,7 +56,7 @@ impl From<Error> for PyErr {
     fn from(error: Error) -> Self {
         match error {
             Error::Storage(message) => StoreError::new_err(message),
-            Error::Full => StoreError::new_err("the file has reached its size limit"),
+            Error::Full => StoreFullError::new_err("the file has reached its size limit, or the disk is full"),
             Error::TooManyVersions => UnstorableError::new_err("a read has passed too many versions"),
             Error::Unavailable(message) => FetchError::new_err(message),
             Error::Uncached => PyBlockingIOError::new_err("a page is not cached"),
@@ -77,7 +79,7 @@ mod _native {
 
     #[pymodule_export]
     use super::{
-        FetchError, StoreError, UnstorableError,
+        FetchError, StoreError, StoreFullError, UnstorableError,
         binlog::{EventWriter, PartEncoder, RowEncoder, RowTransactions, frame_event},
         collation::{Collation, WeightTable, register_charset},
         commits::{CommitPipeline, Throttle},
@@ -87,6 +89,7 @@ mod _native {
         execution::Execution,
         frame::Frame,
         full_text::{TextQuery, Tokenizer},
+        index_check::IndexCheck,
         install::{InstalledRecords, Installer},
         literals::{fold_long_statement, fold_statement, read_plain_parameters, split_literals, unpack_units},
         locks::{Locks, list_lock_modes},

@@ -225,15 +225,6 @@ impl Store {
         self.0.merge_steps.fetch_add(1, Relaxed);
     }
 
-    fn read_ahead(&self, py: Python, offset: u64) -> PyResult<u64> {
-        Ok(py.detach(|| self.0.file.read_ahead(offset))?)
-    }
-
-    #[getter]
-    fn disk_waits(&self) -> u64 {
-        self.0.file.disk_waits.load(Relaxed)
-    }
-
     fn hurry(&self) {
         self.0.file.set_spares_disk(false);
     }

@@ -28,9 +28,6 @@ const MAX_FETCHES: usize = 8;
 /// The largest size of a file of a run, and the share 1/N of the store that such a file should have at most.
 const MAX_FILE_BYTES: u64 = if cfg!(test) { 16 << 10 } else { 64 << 20 };
 const FILE_DIVISOR: u64 = 16;
-/// One step of `read_ahead` has this many reads. The kernel may cut a larger request short.
-const READS_PER_STEP: u64 = 32;
-const READ_BYTES: u64 = 128 << 10;
 
 pub struct LocalFile {
     disk: Box<dyn Disk>,
@@ -58,8 +55,6 @@ pub struct LocalFile {
     /// Counts those of them that came from the shared objects.
     pub fetched_blocks: AtomicU64,
     pub written_bytes: AtomicU64,
-    /// Counts the reads of pages that the kernel had not cached.
-    pub disk_waits: AtomicU64,
     /// Otherwise, every thread waits for the disk (see `page_waits.rs`).
     reports_misses: AtomicBool,
 }
@@ -86,7 +81,6 @@ impl LocalFile {
             limit_bytes: limit_bytes.into(),
             blocks_read: 0.into(),
             written_bytes: 0.into(),
-            disk_waits: 0.into(),
             reports_misses: true.into(),
         }))
     }
@@ -147,7 +141,6 @@ impl LocalFile {
             if self.disk.try_read(part.start, out)? {
                 continue;
             }
-            self.disk_waits.fetch_add(1, Relaxed);
             if get_waits() == Waits::Never && self.reports_misses.load(Relaxed) {
                 return Err(report_miss(self.clone(), location.locate(range).collect()));
             }
@@ -227,7 +220,10 @@ impl LocalFile {
 
     fn write(&self, offset: u64, data: &[u8]) -> Result<()> {
         let _open = self.check_open()?;
-        self.disk.write(offset, data)?;
+        self.disk.write(offset, data).map_err(|error| match error.kind() {
+            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Error::Full,
+            _ => error.into(),
+        })?;
         self.size_bytes.fetch_max(offset + data.len() as u64, SeqCst);
         self.written_bytes.fetch_add(data.len() as u64, Relaxed);
         Ok(())
@@ -305,17 +301,6 @@ impl LocalFile {
         };
         if !(0..MAX_FETCHES).any(|_| try_fetch()) {
             self.reports_misses.store(false, Relaxed);
-        }
-    }
-
-    /// Has the kernel cache some of the file from `offset` on, and returns where to continue.
-    pub fn read_ahead(&self, offset: u64) -> io::Result<u64> {
-        (0..READS_PER_STEP).for_each(|part| self.disk.advise(offset + part * READ_BYTES, READ_BYTES, Advice::WillNeed));
-        // Waiting for the last page keeps the disk's queue short for commits.
-        let end = offset + READS_PER_STEP * READ_BYTES;
-        match self.disk.read(end - 1, &mut [0]) {
-            Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => Err(error),
-            _ => Ok(end),
         }
     }
 }

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::definition::IndexId;
 use super::table::TableData;
 use super::{Store, Table};
 use crate::base::error::{Error, Result};
 use crate::runs::merge::{Conditions, Merge, STEP_BYTES};
-use crate::runs::page_waits::run_in_background;
+use crate::runs::page_waits::{Waits, run_in_background, run_with};
 use crate::runs::policy::plan_merge;
 use crate::runs::tree::Tree;
 
@@ -24,6 +24,8 @@ const MAX_MIN_ROOM_BYTES: u64 = 512 << 20;
 const RESERVE_DIVISOR: u64 = 16;
 /// Creating a file costs about as much as merging this much.
 const FILE_COST_BYTES: u64 = STEP_BYTES / 256;
+/// After a failed fetch, only local runs are merged for this long.
+const FETCH_PAUSE: Duration = Duration::from_secs(30);
 
 /// A merge runs if it has at most `max_bytes` left, and leaves `reserve_bytes` of the file free.
 #[derive(Clone, Copy)]
@@ -82,8 +84,10 @@ impl Store {
             Err(Error::Full) => self.free_space().and_then(|()| run_in_background(flush)),
             result => result,
         }?;
-        // Otherwise another thread is merging, and takes the small merges next.
-        if let Ok(running) = &mut self.merges.try_lock() {
+        // Otherwise a merge might wait for the objects, or another thread is merging and takes the small merges next.
+        if !self.merges_remote_files.load(SeqCst)
+            && let Ok(running) = &mut self.merges.try_lock()
+        {
             let limits = self.choose_limits(IMMEDIATE_BYTES);
             self.start_merges(running, Duration::MAX, limits);
             while self.run_merges(running, limits)? {}
@@ -123,10 +127,14 @@ impl Store {
                 return Ok(false);
             }
             done_bytes += FILE_COST_BYTES + next.merge.remaining_bytes;
-            match run_in_background(|| step(&mut next)) {
+            match run_with(Waits::ForOneFetch, || step(&mut next)).0 {
                 Ok(is_complete) => running.extend((!is_complete).then_some(next)),
                 // The inputs are intact, so the store continues with them.
                 Err(Error::Full) => return Ok(false),
+                Err(Error::Unavailable(_)) => {
+                    *self.fetch_failed_at.lock().unwrap() = Some(Instant::now());
+                    return Ok(false);
+                }
                 Err(error) => return Err(error),
             }
             self.merge_steps.fetch_add(1, Relaxed);
@@ -181,7 +189,8 @@ impl Store {
 
     /// Returns how many of the newest runs this instance may merge.
     fn count_mergeable(&self, tree: &Tree) -> usize {
-        let may_fetch = self.merges_remote_files.load(SeqCst);
+        let may_fetch = self.merges_remote_files.load(SeqCst)
+            && self.fetch_failed_at.lock().unwrap().is_none_or(|failed_at| failed_at.elapsed() >= FETCH_PAUSE);
         tree.runs.iter().take_while(|run| may_fetch || run.files.iter().all(|file| file.is_local())).count()
     }
 
@@ -192,6 +201,11 @@ impl Store {
     fn choose_limits(&self, max_bytes: u64) -> Limits {
         let reserve_bytes = (self.file.limit_bytes.load(Relaxed) / RESERVE_DIVISOR).min(MAX_MIN_ROOM_BYTES / 2);
         Limits { max_bytes, reserve_bytes }
+    }
+
+    /// Returns true if the file has more room than what is left to flushes.
+    pub(super) fn has_spare_room(&self) -> bool {
+        self.measure_spare_bytes(self.choose_limits(u64::MAX)) > 0
     }
 
     fn measure_spare_bytes(&self, limits: Limits) -> u64 {

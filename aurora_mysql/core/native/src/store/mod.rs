@@ -11,6 +11,7 @@ pub mod entry_buffer;
 mod entry_codec;
 mod estimates;
 mod flush;
+pub mod index_check;
 pub mod load;
 mod memtable;
 mod merge;
@@ -32,6 +33,7 @@ mod trees;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
+use std::time::Instant;
 
 use parking_lot::FairMutex;
 
@@ -57,6 +59,8 @@ pub struct Store {
     pub is_overflowing: AtomicBool,
     /// Merges may fetch their inputs. Otherwise another instance merges those, or they are still being downloaded.
     pub merges_remote_files: AtomicBool,
+    /// When a merge last failed to fetch an input.
+    fetch_failed_at: Mutex<Option<Instant>>,
     /// Held during a step of a merge.
     merges: Mutex<Vec<RunningMerge>>,
     /// The tables for which a merge may be due, or become due without a write.
@@ -81,6 +85,7 @@ impl Store {
             saved: Mutex::default(),
             is_overflowing: false.into(),
             merges_remote_files: false.into(),
+            fetch_failed_at: Mutex::default(),
             merges: Mutex::default(),
             unmerged_tables: Mutex::default(),
             tables: Mutex::default(),

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use super::definition::Origin;
 use super::entry_buffer::EntryBuffer;
+use super::index_check::IndexCheck;
 use super::load::Filler;
 use super::record::{IndexPart, Record, Schema, Write};
 use super::scan::{KeyRange, Scan};
@@ -210,6 +211,11 @@ impl Process {
         })
     }
 
+    pub(super) fn find_wrong_indexes(&self) -> Result<Vec<usize>> {
+        let mut check = IndexCheck::new(self.table.clone());
+        std::iter::repeat_with(|| check.step()).find_map(Result::transpose).expect("the steps don't end")
+    }
+
     /// Reads all of each index, a range of it and some single keys, as a snapshot of `model` would.
     pub(super) fn check(&self, model: &Model, random: &mut Random) -> Result<()> {
         run_in_background(|| self.compare(model, random))
@@ -294,7 +300,10 @@ fn a_crash_at_any_write_of_a_save_leaves_one_of_the_two_states() {
 fn every_snapshot_sees_its_rows_and_merges_free_the_rest() {
     for mut random in list_seeds(2) {
         let mut process = Process::open(&Simulated::new(Vec::new(), usize::MAX), &[]).unwrap();
-        process.run(&mut random, 400).unwrap();
+        for _ in 0..20 {
+            process.run(&mut random, 20).unwrap();
+            assert!(process.find_wrong_indexes().unwrap().is_empty());
+        }
         let delete = |(id, numbers): (_, Vec<_>)| (process.encode(id, &numbers).unwrap().0, Record::TOMBSTONE.0.into());
         let writes = process.model.rows.clone().into_iter().map(delete).collect();
         process.store.apply(&process.table, writes, Lsn(process.model.lsn + 1), NEWEST);
@@ -309,6 +318,17 @@ fn every_snapshot_sees_its_rows_and_merges_free_the_rest() {
         assert!(process.table.data.trees.get().get(0).runs.is_empty() && process.store.count_unmerged() == 0);
         assert!(process.store.file.measure_used_bytes() < 16 << 10);
     }
+}
+
+#[test]
+fn a_check_finds_an_index_that_lacks_a_flush() {
+    let (mut process, random) = (Process::open(&Simulated::new(Vec::new(), usize::MAX), &[]).unwrap(), &mut Random(0));
+    (0..20).try_for_each(|_| process.commit(random)).and_then(|()| process.store.flush(NEWEST, false)).unwrap();
+    let earlier = process.table.data.trees.copy_tree(1);
+    process.commit(random).and_then(|()| process.store.flush(NEWEST, false)).unwrap();
+    assert!(process.find_wrong_indexes().unwrap().is_empty());
+    process.table.data.trees.change(|trees| *trees.get_mut(1) = earlier);
+    assert_eq!(process.find_wrong_indexes().unwrap(), [1]);
 }
 
 #[test]

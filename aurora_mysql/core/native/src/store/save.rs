@@ -171,13 +171,13 @@ impl Store {
         Ok(frees_pages)
     }
 
-    /// Erases the saved state if a load needs its pages for the next `size_bytes`.
+    /// Erases the saved state if a load needs its pages for the next `size_bytes`. Fails before flushes would.
     pub(super) fn make_room(&self, size_bytes: usize) -> Result<()> {
         // Flushes continue meanwhile.
         if self.file.measure_room_bytes() < 2 * size_bytes as u64 && self.measure_unfreed_bytes() > 0 {
             self.release_saved_state()?;
         }
-        Ok(())
+        if self.has_spare_room() { Ok(()) } else { Err(Error::Full) }
     }
 
     /// Returns the volume and the tables of the saved state, and continues at its position.

@@ -44,10 +44,12 @@ def _engine_status(engine: Engine) -> dict[str, int]:
     total_pages, used_pages = engine.options.row_store_bytes // _PAGE_BYTES, store.file.memory_bytes // _PAGE_BYTES
     return {
         "Innodb_page_size": _PAGE_BYTES,
+        "Aurora_row_store_bytes": store.file.run_bytes,
         "Aurora_row_store_fetched_blocks": store.file.fetches.blocks,
         "Aurora_row_store_fetched_bytes": store.file.fetches.size_bytes,
         "Aurora_row_store_fetches": store.file.fetches.requests,
         "Aurora_row_store_unmerged_partitions": store.file.unmerged_runs,
+        "Aurora_row_store_written_bytes": store.file.written_bytes,
         "Innodb_buffer_pool_bytes_data": store.file.memory_bytes,
         "Innodb_buffer_pool_pages_total": total_pages,
         "Innodb_buffer_pool_pages_data": used_pages,

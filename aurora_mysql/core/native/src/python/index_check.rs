@@ -1,0 +1,21 @@
+//! Lets CHECK TABLE compare the row store's secondary indexes with its rows.
+
+use pyo3::prelude::*;
+
+use super::store::Table;
+use crate::store::index_check;
+
+#[pyclass]
+pub struct IndexCheck(index_check::IndexCheck);
+
+#[pymethods]
+impl IndexCheck {
+    #[new]
+    fn new(table: &Table) -> Self {
+        Self(index_check::IndexCheck::new(table.table.clone()))
+    }
+
+    fn step(&mut self, py: Python) -> PyResult<Option<Vec<usize>>> {
+        Ok(py.detach(|| self.0.step())?)
+    }
+}

@@ -1,0 +1,78 @@
+//! Checks that the runs of a table's secondary indexes have exactly the entries of its rows.
+//!
+//! It reads each tree once and in order, and compares sums of hashes, so it needs no lookup and leaves the caches alone.
+
+use std::sync::Arc;
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::Table;
+use super::record::Record;
+use super::trees::Trees;
+use crate::base::error::Result;
+use crate::runs::NEWEST;
+use crate::runs::file::Access;
+use crate::runs::page_waits::{Waits, run_with};
+use crate::runs::tree::{EVERYTHING, Walk};
+
+/// One step reads this much.
+const STEP_BYTES: usize = if cfg!(test) { 16 << 10 } else { 2 << 20 };
+
+pub struct IndexCheck {
+    table: Arc<Table>,
+    trees: Trees,
+    /// The indexes that are still to be read, with the primary key last.
+    unread: Vec<usize>,
+    position: Vec<u8>,
+    /// The number of each built index, and the hashes of the rows' entries less those of its own.
+    sums: Vec<(usize, u64)>,
+}
+
+impl IndexCheck {
+    /// Begins to check the current state of a loaded table.
+    pub fn new(table: Arc<Table>) -> Self {
+        // A filler adds its run before it marks the index as built, so this precedes the trees.
+        let mut unread: Vec<_> = (1..table.schema().indexes.len()).filter(|&number| table.is_built(number)).collect();
+        let trees = Trees::clone(&table.data.trees.get());
+        // The trees of a replaced definition may have records of a later shape.
+        unread.retain(|_| table.is_current());
+        let sums = unread.iter().map(|&number| (number, 0)).collect();
+        unread.extend((!unread.is_empty()).then_some(0));
+        Self { table, trees, unread, position: Vec::new(), sums }
+    }
+
+    /// Reads on. At the end, this returns the numbers of the indexes that differ from the rows.
+    pub fn step(&mut self) -> Result<Option<Vec<usize>>> {
+        let Some(&number) = self.unread.last() else {
+            return Ok(Some(self.sums.iter().filter(|(_, sum)| *sum != 0).map(|(number, _)| *number).collect()));
+        };
+        let (definition, start) = (&self.table.definition, std::mem::take(&mut self.position));
+        let walk = Walk { range: &start..EVERYTHING.end, backwards: false, lsn: NEWEST, access: Access::Bypass };
+        let (mut read_bytes, mut buffers) = (0, Default::default());
+        let visit = |key: &[u8], value: Option<&[u8]>| {
+            if read_bytes >= STEP_BYTES {
+                self.position = key.to_vec();
+                return Ok(false);
+            }
+            read_bytes += key.len() + value.map_or(0, <[u8]>::len);
+            for (index, sum) in &mut self.sums {
+                match value {
+                    Some(record) if number == 0 => {
+                        for index_key in definition.read_index_keys(Record(record), *index).unwrap_or_default().iter() {
+                            let entry = definition.encode_entry(*index, index_key, key, &mut buffers);
+                            *sum = sum.wrapping_add(xxh3_64(entry));
+                        }
+                    }
+                    Some(_) if number == *index => *sum = sum.wrapping_sub(xxh3_64(key)),
+                    _ => {}
+                }
+            }
+            Result::Ok(true)
+        };
+        let tree = self.trees.get(definition.get_index_id(number));
+        if run_with(Waits::ForOneFetch, || tree.walk(&walk, visit)).0? {
+            self.unread.pop();
+        }
+        Ok(None)
+    }
+}
