@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import random
 from collections.abc import Sequence
 
 import pymysql
 from pymysql.constants import ER
 
 from aurora_mysql.sql.statements.ddl.rows.batches import BATCH_ROWS
+from tests.support.chaos import items
 from tests.support.chaos.history import ACCOUNTS, CLIENT_KINDS, OPENING_BALANCE, History, State
 from tests.support.local_server import in_duckdb, query
 
@@ -74,6 +76,8 @@ def transfer(session: pymysql.Connection, history: History, client: int, *, comm
     query(session, f"UPDATE bank.account SET balance = balance - {amount} WHERE id = {source}")
     query(session, f"UPDATE bank.account SET balance = balance + {amount} WHERE id = {target}")
     query(session, _build_journal_insert(history, client, position))
+    if history.has_items:
+        query(session, items.build_update(client, position))
     if not commits:
         query(session, "ROLLBACK")
         return
@@ -126,10 +130,21 @@ def read_snapshot(session: pymysql.Connection) -> State:
     return state
 
 
+def read_items(session: pymysql.Connection, rng: random.Random) -> State:
+    """Read the state in a transaction, and check that some items agree with it."""
+    query(session, "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY")
+    state = read_state(session)
+    items.check_some(session, state.positions, rng)
+    query(session, "COMMIT")
+    return state
+
+
 def check_all_rows(session: pymysql.Connection, history: History, minimums: Sequence[int]) -> tuple[State, int]:
     """Check every row of a server that nobody writes to. Return its state, and a hash of the generated ids."""
     state = read_snapshot(session)
     history.check_state(state, minimums)
+    if history.has_items:
+        items.check_all(session, state.positions)
     ids = []
     for client, position in enumerate(state.positions):
         # Short ranges are read from the row store's index, which the count of the snapshot has not covered.

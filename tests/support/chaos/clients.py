@@ -12,7 +12,7 @@ from functools import partial
 import pymysql
 from pymysql.constants import ER
 
-from tests.support.chaos import bank
+from tests.support.chaos import bank, items
 from tests.support.chaos.history import CLIENT_KINDS, History
 from tests.support.chaos.testbed import Testbed
 from tests.support.cluster import wait_for
@@ -70,6 +70,8 @@ class Clients:
         with self._testbed.connect() as session:
             bank.create_tables(session)
             bank.add_unused_rows(session)
+            if self._history.has_items:
+                items.create_table(session)
             for number, (kind, endpoint, work) in enumerate(jobs):
                 # Digests are kept by default database, so each client gets its own.
                 name = f"{kind}_{number}"
@@ -130,7 +132,7 @@ class Clients:
                         self._run_steps(name, work(session))
                 except pymysql.MySQLError as error:
                     code = error.args[0]
-                    if code not in _EXPECTED_ERRORS and not (code == 1114 and self._testbed.may_be_full):
+                    if code not in _EXPECTED_ERRORS | self._testbed.fault_errors:
                         self.unexpected.setdefault((name, code), f"{time.strftime('%T')} {name}: {error!r}")
                     self._count(self.errors, str(code))
                     self._last_errors[name] = f"{time.strftime('%T')} {error}"
@@ -166,10 +168,11 @@ class Clients:
     def _audit(self, session: pymysql.Connection, *, is_current: bool) -> Iterator[float]:
         """Check each read. The writer must have all that is durable, and a reader all that this session has seen."""
         reads = (bank.read_state, partial(bank.read_state, uses_duckdb=True), bank.read_snapshot)
+        reads += (partial(bank.read_items, rng=self._rng),)
         seen = [0] * len(CLIENT_KINDS)
         for _ in self._sample_digests(session, "reads", "%UNION%"):
             minimums = self._history.get_durable() if is_current else seen
-            (read,) = self._rng.choices(reads, (15, 4, 1))
+            (read,) = self._rng.choices(reads, (15, 4, 1, 15 * self._history.has_items))
             state = read(session)
             try:
                 self._history.check_state(state, minimums)
@@ -177,7 +180,7 @@ class Clients:
                 error.add_note(f"read by {read}")
                 raise
             seen = state.positions
-            self._count(self.counts, "checked reads")
+            self._count(self.counts, "checked reads of items" if read is reads[-1] else "checked reads")
             yield self._pause_s
 
     def _change_schema(self, session: pymysql.Connection) -> Iterator[float]:

@@ -5,19 +5,26 @@ from __future__ import annotations
 import random
 import signal
 from collections.abc import Callable
+from contextlib import AbstractContextManager
 from functools import partial
+
+from pymysql.constants import ER
 
 from tests.support.chaos.clients import Clients
 from tests.support.chaos.copies import restore_snapshot, restore_to_time
 from tests.support.chaos.history import History
 from tests.support.chaos.testbed import Testbed
+from tests.support.cluster import wait_for
 from tests.support.machines.drill import MachineFaults, Undo
 from tests.support.machines.fleet import Host
+from tests.support.slow_proxy import SlowProxy
 
 #: Takes a machine, and the id of an instance on it.
 Event = Callable[[Host, str], object]
 #: Some faults outlast `commit_timeout_s`.
 _MAX_FAULT_S = 14.0
+#: Some outages of the bucket outlast the retries of a request, and a checkpoint interval.
+_MAX_OUTAGE_S = 60.0
 
 
 class Events:
@@ -34,6 +41,13 @@ class Events:
             "snapshot restored": lambda host, _: restore_snapshot(testbed, history, host),
             "time restored": lambda host, _: restore_to_time(testbed, history, host),
         }
+        if history.has_items:
+            self.kinds["merger killed"] = lambda *_: self._kill_merger()
+        if testbed.bucket is not None:
+            server, proxy = testbed.bucket
+            self.kinds["bucket slow"] = lambda *_: self._delay_bucket(proxy)
+            self.kinds["bucket absent"] = lambda *_: self._lose_bucket(proxy.absent())
+            self.kinds["bucket paused"] = lambda *_: self._lose_bucket(server.paused())
         faults = MachineFaults(testbed.fleet, seed).kinds
         if len(testbed.hosts) == 1:
             names = ["machine paused", "supervisor killed", "slow disk"]
@@ -57,6 +71,23 @@ class Events:
     def _kill_instance(self, host: Host, instance: str) -> None:
         host.signal(signal.SIGKILL, instance)
         self._hold(can_commit=True)
+
+    def _kill_merger(self) -> None:
+        """Kill the instance that merges the shared runs, during one of its checkpoints or soon after it."""
+        host, instance = wait_for(self._testbed.find_checkpoint_taker, self._testbed.timeout_s, "a checkpoint")
+        self._clients.watch(self._rng.uniform(0, self._rng.choice((1, _MAX_FAULT_S))))
+        self._kill_instance(host, instance)
+
+    def _delay_bucket(self, proxy: SlowProxy) -> None:
+        proxy.delay_s = self._rng.choice((0.02, 0.2, 1))
+        self._hold(can_commit=True)
+        self._hold(can_commit=True)
+        proxy.delay_s = 0
+
+    def _lose_bucket(self, fault: AbstractContextManager[None]) -> None:
+        self._testbed.fault_errors = {ER.GET_ERRNO}
+        with fault:
+            self._clients.watch(self._rng.uniform(0.1, _MAX_OUTAGE_S))
 
     def _pause_instance(self, host: Host, instance: str) -> None:
         host.signal(signal.SIGSTOP, instance)

@@ -33,7 +33,9 @@ class State(NamedTuple):
 class History:
     """Knows how far each client has come. Any thread may use it, and its checks raise AssertionError."""
 
-    def __init__(self, seed: int) -> None:
+    def __init__(self, seed: int, *, has_items: bool = False) -> None:
+        #: Each transfer also changes the large table of items.py.
+        self.has_items = has_items
         rng = random.Random(seed)
         self._transfers = [[_choose_transfer(rng, kind) for _ in range(_PERIOD)] for kind in CLIENT_KINDS]
         self._changes = [_accumulate_changes(transfers) for transfers in self._transfers]

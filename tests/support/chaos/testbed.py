@@ -9,16 +9,22 @@ import shutil
 import socket
 import subprocess
 from contextlib import ExitStack, closing
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pymysql
+from pymysql.constants import ER
 
 from aurora_mysql.util.formats import READABLE_FORMATS, ClusterFormats
+from replicas.checkpointer import IN_PROGRESS_MARKER
 from tests.support.cluster import PASSWORD, ROOT, create_encryption_config, wait_for
 from tests.support.installation import install
 from tests.support.machines.drill import get_clock
 from tests.support.machines.fleet import Fleet, Host
+from tests.support.machines.network import CLIENT, address
+from tests.support.seaweedfs import Seaweed, run_seaweedfs
+from tests.support.slow_proxy import SlowProxy
 
 _DISK_SIZE = "12G"
 #: Segments and checkpoints are frequent, so that faults meet them. The timeouts are those for a busy host.
@@ -29,6 +35,12 @@ checkpoint_interval_s = 45
 [failover]
 hang_timeout_s = 3
 machine_timeout_s = 5
+"""
+#: The row store's disk cache and its memory then hold only a part of the large tables.
+_SMALL_CACHE_CONFIG = """
+[engine]
+cache_file_bytes = "24M"
+row_store_bytes = "16M"
 """
 _RECORD_START = re.compile(r"^(?=\d{4}-\d\d-\d\dT)", re.M)
 _BAD_RECORD = re.compile(r"^\S+ ERROR |Traceback|panicked")
@@ -50,23 +62,27 @@ class Testbed:
         timeout_s: float,
         *,
         has_own_disks: bool = True,
+        has_bucket: bool = False,
+        has_small_cache: bool = False,
     ) -> None:
         self.directory = directory
         self.timeout_s = timeout_s
-        #: Is true from filling a disk until all clients work again.
-        self.may_be_full = False
+        #: The further errors that the current fault may cause, until all clients work again.
+        self.fault_errors: set[int] = set()
         self.working_tree = _copy_working_tree(directory / "working-tree")
         numbers = range(1, machines + 1)
         for number in numbers if has_own_disks else ():
             _mount_disk(stack, directory / f"data-{number}")
-        self.fleet = stack.enter_context(closing(Fleet(directory, _CONFIG + create_encryption_config(directory))))
+        config = _CONFIG + create_encryption_config(directory) + _SMALL_CACHE_CONFIG * has_small_cache
+        self.fleet = stack.enter_context(closing(Fleet(directory, config)))
         self.hosts = [self.fleet[number] for number in numbers]
         stack.enter_context(self.fleet.network.inside())
+        self.bucket = self._start_bucket(stack) if has_bucket else None
         stack.callback(self._save_logs)
         for host in self.hosts:
             install(release or self.working_tree, self._get_site(host))
             site = {"PYTHONPATH": str(self._get_site(host)), "PYTHONSAFEPATH": "1"}
-            host.environment = site | get_clock(host).environment
+            host.environment = site | {"NO_PROXY": "*", "no_proxy": "*"} | get_clock(host).environment
             host.timeout_s = timeout_s
         if machines == 1:
             self.hosts[0].begin()
@@ -75,6 +91,13 @@ class Testbed:
             self.fleet.bootstrap()
             self.fleet.join(*numbers[1:])
         self.wait_healthy()
+
+    def _start_bucket(self, stack: ExitStack) -> tuple[Seaweed, SlowProxy]:
+        server = stack.enter_context(run_seaweedfs(self.directory / "bucket"))
+        proxy = stack.enter_context(closing(SlowProxy(server.endpoint, address(CLIENT))))
+        with self.fleet.config.open("a") as file:
+            file.write(replace(server, endpoint=proxy.endpoint).format_config("chaos"))
+        return server, proxy
 
     def connect(self, host: Host | None = None, endpoint: str = "cluster", database: str = "") -> pymysql.Connection:
         number = (host or self.hosts[0]).number
@@ -86,10 +109,10 @@ class Testbed:
 
     def connect_instance(self, host: Host, instance: dict[str, Any]) -> pymysql.Connection:
         """Connect to the own address of an instance that :meth:`list_instances` has returned."""
-        address, _, port = instance["endpoint"].rpartition(":")
+        name, _, port = instance["endpoint"].rpartition(":")
         login = {"user": "admin", "password": PASSWORD, "autocommit": True, "read_timeout": self.timeout_s}
         with self.fleet.network.inside(host.number):
-            return pymysql.connect(host=address, port=int(port), **login)
+            return pymysql.connect(host=name, port=int(port), **login)
 
     def wait_healthy(self) -> dict[str, Any]:
         """Wait until every machine reports that all instances and copies work, and return the status."""
@@ -123,12 +146,19 @@ class Testbed:
         install(self.working_tree, self._get_site(host))
         host.run("upgrade")
 
+    def find_checkpoint_taker(self) -> tuple[Host, str] | None:
+        """Return the machine and the id of an instance that is taking a checkpoint now."""
+        markers = (
+            (host, path) for host in self.hosts for path in host.data_dir.glob(f"instances/*/{IN_PROGRESS_MARKER}")
+        )
+        return next(((host, path.parent.name) for host, path in markers), None)
+
     def check_upgraded(self) -> None:
         formats = [ClusterFormats(host.data_dir) for host in self.hosts]
         wait_for(lambda: all(one.read().active == READABLE_FORMATS for one in formats), self.timeout_s, "new formats")
 
     def fill_disk(self, host: Host) -> None:
-        self.may_be_full = True
+        self.fault_errors = {ER.RECORD_FILE_FULL}
         with (host.data_dir / "filler").open("ab") as file:
             size_bytes = 1 << 30
             while size_bytes >= 4096:

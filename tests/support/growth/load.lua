@@ -1,6 +1,6 @@
 -- The clients of the table in table.py.
 sysbench.cmdline.options = {
-   kind = {"lookup, insert, update or mixed", "lookup"},
+   kind = {"lookup, skewed, insert, update or mixed", "lookup"},
    rows = {"the number of loaded rows", 0},
    client_range = {"the length of each client's range of new row numbers", 0},
    first_range = {"the range of the first client", 0},
@@ -29,11 +29,20 @@ local function choose_customer()
    return sysbench.rand.uniform(0, math.floor(sysbench.opt.rows / 10))
 end
 
-function kinds.lookup()
-   local key = choose_key()
+local function look_up(key)
    if session:query("SELECT * FROM t WHERE id = '" .. key .. "'").nrows ~= 1 then
       error("lost row " .. key)
    end
+end
+
+function kinds.lookup()
+   look_up(choose_key())
+end
+
+-- 95% of the lookups use a thousandth of the rows. Their keys are random, so those rows are scattered.
+function kinds.skewed()
+   local rows = sysbench.rand.uniform(1, 20) == 1 and sysbench.opt.rows or math.ceil(sysbench.opt.rows / 1000)
+   look_up(make_key(sysbench.rand.uniform(0, rows - 1)))
 end
 
 function kinds.insert()
