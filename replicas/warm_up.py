@@ -92,8 +92,8 @@ class WarmUp:
         try:
             lsn = await self._adopter.find_newest_lsn(self._engine.row_store.file.position[0])
             if lsn is not None and self._attempts[lsn] < _ATTEMPTS:
-                self._attempts = Counter({lsn: self._attempts[lsn] + 1})
                 await self._adopter.adopt(lsn, replaces=False)
+                self._attempts = Counter({lsn: self._attempts[lsn] + 1})
                 log.info("opened the row store of the checkpoint at LSN %d in %.1f s", lsn, time.monotonic() - began_s)
         except ADOPTION_ERRORS as error:
             log.info("the row store of the last checkpoint can't be opened: %s", error)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import aclosing
 from functools import partial
 
@@ -29,6 +29,11 @@ _MAX_REPORTED = 100
 _BATCH_ROWS = 64
 #: Keeping every key would need as much memory as the table, so the sides are compared by groups of keys.
 _GROUPS = 65_521
+_ATTEMPTS = 3
+
+
+class NotComparedError(Exception):
+    """The row store has the table, but has declined to read it."""
 
 
 async def find_mismatched_keys(engine: Engine, ctx: ClientSession, table: Table) -> list[Key]:
@@ -36,11 +41,38 @@ async def find_mismatched_keys(engine: Engine, ctx: ClientSession, table: Table)
 
     Raises:
         MySQLError: as a SELECT would.
+        NotComparedError: writes have repeatedly ended the snapshot, or the table has too many deleted rows.
     """
+    for attempt in range(1, _ATTEMPTS + 1):
+        if (stored := await _find_readable(engine, ctx, table)) is None:
+            break
+        try:
+            return await _compare(engine.begin(ctx, isolation="REPEATABLE-READ"), stored)
+        except NotComparedError:
+            if attempt == _ATTEMPTS:
+                raise
+    return []
+
+
+async def _find_readable(engine: Engine, ctx: ClientSession, table: Table) -> TableRows | None:
+    """Wait until the row store has applied a table's commits. Return None if it lacks the table."""
     stored = engine.row_store.table(table.id)
-    if stored is None or stored.readable is None:
-        return []
-    tx = engine.begin(ctx, isolation="REPEATABLE-READ")
+    while stored is not None and stored.is_loaded and stored.copy is not None and not stored.copy.is_idle:
+        await stored.copy.wait_until_idle(ctx)
+    return stored if stored is not None and stored.readable is not None else None
+
+
+async def _read(tx: Transaction, stored: TableRows, read: Callable[[], Sequence[Row] | None]) -> Sequence[Row] | None:
+    """Return None only if the result is too large. Raises NotComparedError."""
+    while (rows := await read_cached(tx.engine.executor, read, tx.ctx)) is None and stored.readable is None:
+        if await _find_readable(tx.engine, tx.ctx, stored.keys.table) is not stored:
+            raise NotComparedError
+    if rows is None and stored.scan(0, (), tx.snapshot_lsn, 1) is None:
+        raise NotComparedError
+    return rows
+
+
+async def _compare(tx: Transaction, stored: TableRows) -> list[Key]:
     try:
         sums: Counter[int] = Counter()
         for sign, read in ((1, _read_duckdb), (-1, _read_row_store)):
@@ -58,8 +90,8 @@ async def _compare_groups(tx: Transaction, stored: TableRows, groups: set[int]) 
     async with aclosing(_read_duckdb(tx, stored)) as rows:
         async for key, row in rows:
             if (group := hash(key) % _GROUPS) in groups and len(mismatches) < _MAX_REPORTED:
-                found = await read_cached(tx.engine.executor, partial(stored.get, key, tx.snapshot_lsn), tx.ctx)
-                counts[group] += found is None or len(found)
+                found = await _read(tx, stored, partial(stored.get, key, tx.snapshot_lsn))
+                counts[group] += len(found or ())
                 if found is not None and list(found) != [row]:
                     mismatches.append(key)
     async for key, _ in _read_row_store(tx, stored):
@@ -87,17 +119,24 @@ async def _read_duckdb(tx: Transaction, stored: TableRows) -> AsyncGenerator[tup
 
 
 async def _read_row_store(tx: Transaction, stored: TableRows) -> AsyncGenerator[tuple[Key, Row], None]:
-    """Yield the table's rows for as long as the row store can read them in the transaction's snapshot."""
+    """Yield the table's rows, apart from those that are too large for the row store."""
     last: Key = ()
-    time_slice = TimeSlice(tx.ctx)
-    while rows := await read_cached(
-        tx.engine.executor,
-        partial(stored.scan, 0, ((last, ()),), tx.snapshot_lsn, _BATCH_ROWS, offset=1 if last else 0),
-        tx.ctx,
-    ):
-        for row in rows:
-            last = stored.keys.row_key(row)
-            yield last, row
+    time_slice, limit, skipped = TimeSlice(tx.ctx), _BATCH_ROWS, 0
+    while True:
+        scan = partial(stored.scan, 0, ((last, ()),), tx.snapshot_lsn, limit, offset=bool(last) + skipped)
+        if (rows := await _read(tx, stored, scan)) is not None:
+            if not rows:
+                return
+            for row in rows:
+                last = stored.keys.row_key(row)
+                yield last, row
+            limit, skipped = min(2 * limit, _BATCH_ROWS), 0
+        elif limit > 1:
+            limit //= 2
+        elif stored.copy is not None and stored.copy.native.has_oversized_rows and skipped <= 2 * stored.copy.rows:
+            skipped += 1
+        else:
+            raise NotComparedError
         if time_slice.is_over():
             await time_slice.yield_now()
 
@@ -108,8 +147,8 @@ async def find_mismatched_indexes(engine: Engine, ctx: ClientSession, table: Tab
     Raises:
         MySQLError: 1317 if the statement is killed, or 1030 if the runs can't be read.
     """
-    stored = engine.row_store.table(table.id)
-    if stored is None or stored.readable is None or (copy := stored.copy) is None:
+    stored = await _find_readable(engine, ctx, table)
+    if stored is None or (copy := stored.copy) is None:
         return []
     check, layout, numbers = IndexCheck(copy.native), copy.layout, None
 

@@ -7,6 +7,7 @@ loaded ones. The load can therefore read any later state of DuckDB, and neither 
 from __future__ import annotations
 
 import asyncio
+import logging
 import time
 from collections.abc import Callable, Generator
 from contextlib import closing
@@ -23,6 +24,8 @@ from aurora_mysql.engine.rowstore.table_rows import TableRows
 from aurora_mysql.engine.rowstore.value_sizes import estimate_text_bytes, measure_largest_row
 from aurora_mysql.engine.rowstore.workers import Workers
 from aurora_mysql.util.lsn import Lsn
+
+log = logging.getLogger(__name__)
 
 #: A load passes this much to the store at a time.
 _LOAD_BYTES = 8 << 20
@@ -76,7 +79,11 @@ class TableLoader:
             await self._load(stored)
         except StoreFullError:
             self.exceeded_limits[stored] = self._file.limit_name
-            stored.suspend(f"it doesn't fit: increase {self._file.limit_name}")
+            table = stored.keys.table
+            text = "%r is served by DuckDB, because it doesn't fit in the row store: increase %s"
+            log.warning(text, f"{table.database}.{table.name}", self._file.limit_name)
+            stored.unload()
+            stored.policy.record_failure(time.monotonic())
         except STORE_ERRORS as error:
             if isinstance(error, StoreError) and stored.copy is not None:
                 self._file.on_failure(stored.copy.store, error)

@@ -152,8 +152,8 @@ class RowStore:
             self.file.discard(error)
         self._start_service(self._save_regularly())
 
-    async def open_shared(self, root: bytes, redo: RedoSource, *, replaces: bool) -> None:
-        """Continue with the tables of a checkpoint that the engine has passed, and wait until they have caught up.
+    async def open_shared(self, root: bytes, lsn: Lsn, redo: RedoSource, *, replaces: bool) -> None:
+        """Continue with the tables of the checkpoint at `lsn`, and wait until they have caught up with the engine.
 
         They take the place of the store's own only with `replaces`. Raises StoreError, FetchError or StorageError.
         """
@@ -161,7 +161,7 @@ class RowStore:
         while (store := self.file.store) is None:
             await self._workers.run(self.file.create)
         await self._workers.run(self.file.update_limit, store)
-        saved = await asyncio.to_thread(open_shared_state, store, root)
+        saved = await asyncio.to_thread(open_shared_state, store, root, lsn)
         if replaces:
             await warm_tables([(one.native, one.layout.table.id) for one in saved.tables], await self.list_hot_keys())
         if store is not self.file.store:
@@ -190,6 +190,7 @@ class RowStore:
             is_late = time.monotonic() >= deadline_s
             if (self.warming.activity == Activity.READY and self.saver.can_save) or is_late:
                 export = await self.saver.try_export(is_wanted)
+                self._collector.collect()  # this waits for a commit whose rows the core is still installing
                 if export is not None or is_late or not any(map(is_wanted, self._list_used())):
                     return export
             await asyncio.sleep(_EXPORT_POLL_S)

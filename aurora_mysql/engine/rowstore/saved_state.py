@@ -55,12 +55,13 @@ class SavedState:
 
 @dataclass(frozen=True, slots=True)
 class Export:
-    """The files of some tables, which have every commit before `next_lsn`. `Store.open_shared` takes the `root`."""
+    """The files of some tables, which have every commit before `next_lsn`, and none after `last_lsn`."""
 
     store: Store
     root: bytes
     files: Sequence[RunFile]
     next_lsn: Lsn
+    last_lsn: Lsn
 
 
 def open_saved_state(file: StoreFile, path: Path, volume_id: str) -> SavedState:
@@ -76,9 +77,11 @@ def open_saved_state(file: StoreFile, path: Path, volume_id: str) -> SavedState:
     return SavedState(store, *store.get_position(), _open_tables(store, saved))
 
 
-def open_shared_state(store: Store, root: bytes) -> SavedState:
-    """Open the tables of an export in `store`. Call this on a worker thread. Raises StoreError or FetchError."""
+def open_shared_state(store: Store, root: bytes, lsn: Lsn) -> SavedState:
+    """Open the tables of the checkpoint at `lsn`. Call this on a worker thread. Raises StoreError or FetchError."""
     position, saved = store.open_shared(root)
+    if position[0] > lsn:
+        raise StoreError("it may have rows of a later commit than its checkpoint")
     return SavedState(store, *position, _open_tables(store, saved), is_shared=True)
 
 
@@ -173,7 +176,9 @@ class Saver:
         def export() -> Export | None:
             self._file.update_limit(store)
             found = store.export([(table[0], self._make_note(*table[1:])) for table in tables])
-            return None if found is None else Export(store, *found, min(table[2] for table in tables))
+            return (
+                None if found is None else Export(store, *found, min(one[2] for one in tables), store.get_position()[0])
+            )
 
         try:
             return await self._workers.run(export)

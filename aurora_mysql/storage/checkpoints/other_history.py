@@ -29,6 +29,11 @@ class ForeignCheckpoints:
         self._is_foreign, self._list_confirmed = is_foreign, list_confirmed
         self._own: set[tuple[Lsn, int]] = set()
 
+    def check_own(self, checkpoint: Checkpoint) -> None:
+        """Raise StorageError if the checkpoint is foreign, or if the volume can't tell that now."""
+        if (checkpoint.lsn, checkpoint.time_us) not in self._own and self._is_foreign(checkpoint):
+            raise StorageError(f"the checkpoint at LSN {checkpoint.lsn} is of another history")
+
     def select(self, checkpoints: Iterable[Checkpoint]) -> list[Checkpoint]:
         """Return those that are known to be foreign. This blocks, and any thread may call it."""
         if len(self._own) > _MAX_REMEMBERED:

@@ -199,6 +199,10 @@ class CheckpointStore:
         others = [one for one in listed if one.cluster_id != self.cluster_id]
         return others + self._foreign.select(one for one in listed if one.cluster_id == self.cluster_id)
 
+    def check_own(self, checkpoint: Checkpoint) -> None:
+        """Raise StorageError unless the volume confirms a checkpoint's history. :meth:`all` omits only known others."""
+        self._foreign.check_own(checkpoint)
+
     def set_aside_foreign(self) -> None:
         """Turn the zones' checkpoints of another history into snapshots. The caller holds the exclusive lock."""
         summaries = () if self.location.is_bucket else self.manifests.summarize_checkpoints()
@@ -538,13 +542,22 @@ class CheckpointStore:
         keys = {f"{CHECKPOINTS}/{to_manifest_name(lsn)}.json" for lsn in expired}
         self.manifests.drop(CHECKPOINTS, lambda key: key in keys or key.endswith(".tmp"))
         retained = [one for one in checkpoints if one.lsn not in expired]
-        with_runs = choose_without_runs(retained)
-        for checkpoint in with_runs:
-            # If a store misses this write, the later time tells the two manifests apart.
-            reduced = dataclasses.replace(checkpoint, runs=None, created_us=checkpoint.created_us + 1)
+        reduced = {one.lsn: one for one in choose_without_runs(retained) if self._try_remove_runs(one)}
+        retained = [one.omit_runs() if one.lsn in reduced else one for one in retained]
+        return retained, [*reduced.values(), *(one for one in checkpoints if one.lsn in expired)]
+
+    def _try_remove_runs(self, checkpoint: Checkpoint) -> bool:
+        # A manifest that only one zone has may be of another history, and must not spread.
+        if self.manifests.count_stores_by_lsn().get(checkpoint.lsn, 0) < write_quorum(self._stores):
+            return False
+        # If a store misses this write, the later time tells the two manifests apart.
+        reduced = dataclasses.replace(checkpoint, runs=None, created_us=checkpoint.created_us + 1)
+        try:
             self.manifests.write(CHECKPOINTS, to_manifest_name(checkpoint.lsn), reduced)
-            retained[retained.index(checkpoint)] = reduced
-        return retained, [*with_runs, *(one for one in checkpoints if one.lsn in expired)]
+        except StorageError as error:
+            log.warning("the checkpoint at LSN %d keeps its row store for now: %s", checkpoint.lsn, error)
+            return False
+        return True
 
     def _gc_lock(self) -> LocalGcLock | DistributedGcLock:
         if self._is_local:

@@ -109,7 +109,7 @@ class ObjectStore:
 
     def read_range(self, name: str, offset: int, size_bytes: int) -> bytes | None:
         try:
-            with self._client.request(self._describe("reading", name)) as store:
+            with self._client.request(self._describe("reading", name), is_small=True) as store:
                 return bytes(self._obstore.get_range(store, self._key(name), start=offset, length=size_bytes))
         except BucketError as error:
             if error.is_missing_object:

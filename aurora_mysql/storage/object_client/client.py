@@ -6,6 +6,7 @@ import logging
 import os
 import re
 import threading
+import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -31,6 +32,7 @@ _LONG_RETRIES = {
     "backoff": {"init_backoff": timedelta(milliseconds=200), "max_backoff": timedelta(seconds=5), "base": 3},
 }
 _uses_long_retries = threading.Event()
+_SMALL_REQUEST_RELOAD_S = 1.0
 
 _SYNONYMS = {"endpoint_url": "endpoint", "token": "session_token"}
 _CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----")
@@ -100,17 +102,21 @@ class BucketClient:
         self._identity = settings.get("endpoint", ""), parts.netloc
         self._retries = _LONG_RETRIES if _uses_long_retries.is_set() else {"max_retries": RETRIES}
         self._lock = threading.Lock()
-        self._inputs = self._read_inputs()
+        self._inputs, self._read_at_s = self._read_inputs(), time.monotonic()
         #: By whether they send checksums.
         self._stores = {False: self._open_store(self._inputs, has_checksums=False)}
         self._reload_error = ""
 
     @contextmanager
-    def request(self, action: str, *, has_checksums: bool = False) -> Iterator[object]:
-        """Yield the current store for a call of obstore, and raise BucketError if that call fails."""
+    def request(self, action: str, *, has_checksums: bool = False, is_small: bool = False) -> Iterator[object]:
+        """Yield the current store for a call of obstore, and raise BucketError if that call fails.
+
+        A request that `is_small` costs less than reading the files, so it notices their changes only after a second.
+        """
+        is_recent = is_small and time.monotonic() < self._read_at_s + _SMALL_REQUEST_RELOAD_S
         try:
             with translating(action):
-                yield self._find_store(has_checksums)
+                yield self._stores[False] if is_recent else self._find_store(has_checksums)
         except BucketError as error:
             if self._reload_error and not error.is_missing_object:
                 error.strerror = f"{error.strerror}; {self._reload_error}"
@@ -135,6 +141,7 @@ class BucketClient:
 
     def _find_store(self, has_checksums: bool) -> object:
         with self._lock:
+            self._read_at_s = time.monotonic()
             try:
                 if (inputs := self._read_inputs()) != self._inputs:
                     self._stores, self._inputs = {False: self._open_store(inputs, has_checksums=False)}, inputs
@@ -149,7 +156,7 @@ class BucketClient:
             return self._stores[has_checksums]
 
     def _read_inputs(self) -> _Inputs:
-        """Read the files. That costs little beside a request, and unlike a file's time it reveals every change."""
+        """Read the files. Unlike a file's time, that reveals every change."""
         settings = dict(self._settings)
         if path := self._credentials_file:
             stored = parse_credentials(_read_file(path, "credentials file"), path)

@@ -71,11 +71,12 @@ def take_peak_mib(pid: int) -> int:
     return peak_kib >> 10
 
 
-def count_allocated_bytes(path: Path) -> int:
+def count_allocated_bytes(path: Path, *, with_links: bool = True) -> int:
     total = 0
     for one in (path, *(Path(parent, name) for parent, _, names in os.walk(path) for name in names)):
         with suppress(FileNotFoundError):
-            total += one.stat().st_blocks * 512
+            status = one.stat()
+            total += status.st_blocks * 512 if with_links or status.st_nlink == 1 else 0
     return total
 
 

@@ -1,7 +1,11 @@
 """Test the check that compares the row store with DuckDB."""
 
+import pytest
+
+from aurora_mysql.engine import verify
 from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.engine.verify import find_mismatched_indexes, find_mismatched_keys
+from tests.support.restartable import with_restartable
 from tests.support.schema_session import with_session
 
 
@@ -41,3 +45,45 @@ def test_an_index_that_differs_from_the_rows_is_named(tmp_path):
         assert await find_mismatched_indexes(engine, schema.ctx, table) == ["a"]
 
     with_session(tmp_path, work)
+
+
+async def plant_row(instance, row):
+    await instance.load()
+    stored = instance.get_stored()
+    stored.copy.native.apply([], [row], instance.engine.visible_lsn, 0)
+    return stored
+
+
+async def check(instance):
+    return [text for *_, text in await instance.fetch("CHECK TABLE t EXTENDED")]
+
+
+@pytest.mark.parametrize(("count", "size_bytes"), [(70, 140_000), (3, 1_100_000)])
+def test_an_extra_row_is_detected_after_wide_ones(tmp_path, count, size_bytes):
+    async def work(instance):
+        await instance.run("CREATE TABLE t (id INT PRIMARY KEY, s LONGBLOB)")
+        await instance.run(*(f"INSERT INTO t VALUES ({n}, REPEAT('x', {size_bytes}))" for n in range(count)))
+        await instance.load()
+        assert await check(instance) == ["OK"]
+        await plant_row(instance, (99, b"extra"))
+        assert await check(instance) == ["Memory and DuckDB differ at key (99,)", "Corrupt"]
+
+    with_restartable(tmp_path, work)
+
+
+def test_a_check_waits_for_a_large_commit_and_reports_a_snapshot_that_it_cannot_read(tmp_path, monkeypatch):
+    async def work(instance):
+        await instance.run("CREATE TABLE t (id INT PRIMARY KEY, n INT)", "INSERT INTO t VALUES (1, 1), (2, 2)")
+        stored, compare = await plant_row(instance, (1, 99)), verify._compare_groups
+
+        async def commit_and_compare(*arguments):
+            await instance.run("REPLACE INTO t VALUES " + ", ".join(f"({n}, 0)" for n in range(10, 25_000)))
+            return await compare(*arguments)
+
+        monkeypatch.setattr(verify, "_compare_groups", commit_and_compare)
+        assert await check(instance) == ["Memory and DuckDB differ at key (1,)", "Corrupt"]
+        stored.copy.native.finish_load(NEWEST)
+        finding, status = await check(instance)
+        assert "was not compared" in finding and status == "Operation failed"
+
+    with_restartable(tmp_path, work)

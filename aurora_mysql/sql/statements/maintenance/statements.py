@@ -9,7 +9,7 @@ import duckdb
 from aurora_mysql.catalog.duckdb_schema import has_old_keys, list_inexact_columns
 from aurora_mysql.catalog.model import ColumnType, Table
 from aurora_mysql.engine.duplicate_rows import describe_duplicates
-from aurora_mysql.engine.verify import find_mismatched_indexes, find_mismatched_keys
+from aurora_mysql.engine.verify import NotComparedError, find_mismatched_indexes, find_mismatched_keys
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.access.privileges import accounts_of, has_privilege
 from aurora_mysql.sql.context.plan import Plan, PlanContext
@@ -49,16 +49,18 @@ async def _analyze_table(table: Table, services: InstanceServices, ctx: SessionC
     services.analyses[table.id] = TableAnalysis(rows, stored_rows, time.time_ns() // 1000)
 
 
-async def _check_rows(plan_ctx: PlanContext, ctx: SessionContext, table: Table) -> list[str]:
-    """Return the findings of CHECK TABLE ... EXTENDED."""
-    duplicates = await describe_duplicates(plan_ctx.engine, ctx, table)
-    differing = await find_mismatched_keys(plan_ctx.engine, ctx, table)
+async def _check_rows(plan_ctx: PlanContext, ctx: SessionContext, table: Table) -> list[tuple[str, str]]:
+    """Return the messages of CHECK TABLE ... EXTENDED, or none if all is well."""
+    findings, status = list(await describe_duplicates(plan_ctx.engine, ctx, table)), ("error", "Corrupt")
     indexes = await find_mismatched_indexes(plan_ctx.engine, ctx, table)
-    return [
-        *duplicates,
-        *(f"Memory and DuckDB differ at key {key}" for key in differing),
-        *(f"The row store's index of ({columns}) doesn't match its rows" for columns in indexes),
-    ]
+    findings += [f"The row store's index of ({columns}) doesn't match its rows" for columns in indexes]
+    try:
+        differing = await find_mismatched_keys(plan_ctx.engine, ctx, table)
+        findings += [f"Memory and DuckDB differ at key {key}" for key in differing]
+    except NotComparedError:
+        status = status if findings else ("status", "Operation failed")
+        findings.append("The row store was not compared with DuckDB, because of many recent writes; try again later")
+    return [*(("Error", finding) for finding in findings), status] if findings else []
 
 
 def _describe_missing(services: InstanceServices, keyword: str, database: str, name: str) -> list[tuple[str, str]]:
@@ -118,8 +120,8 @@ def plan_maintenance(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
             return [("Error", mysql_error(ER.TABLE_NOT_LOCKED, name).message), ("status", "Operation failed")]
         if table.id in plan_ctx.engine.crashed:
             return [("Error", mysql_error(ER.CRASHED_ON_USAGE, name).message), ("error", "Corrupt")]
-        if compares and (findings := await _check_rows(plan_ctx, ctx, table)):
-            return [*(("Error", finding) for finding in findings), ("error", "Corrupt")]
+        if compares and (messages := await _check_rows(plan_ctx, ctx, table)):
+            return messages
         if keyword == "REPAIR":
             return [("note", "The storage engine for the table doesn't support repair")]
         if keyword != "CHECK":

@@ -13,7 +13,7 @@ from tests.support.random_text import make_text
 from tests.support.restartable import with_restartable
 
 MIB = 1 << 20
-WARNING = "'d.t' is served by DuckDB instead of the row store: it doesn't fit: increase "
+WARNING = "'d.t' is served by DuckDB, because it doesn't fit in the row store: increase "
 
 
 @pytest.fixture(autouse=True)

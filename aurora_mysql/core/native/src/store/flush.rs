@@ -21,6 +21,8 @@ const MAX_OLD_BYTES: u64 = 1 << 30;
 const OLD_ROOM_DIVISOR: u64 = 8;
 /// The runs end when their index entries take this much memory. A deleted row may have had thousands.
 const MAX_ENTRY_BYTES: usize = if cfg!(test) { 4 << 10 } else { 64 << 20 };
+/// The replaced rows of this many changes are fetched together. More might leave the caches before they are used.
+const FETCHED_CHANGES: usize = if cfg!(test) { 32 } else { 2048 };
 /// A block has this much for an entry besides its key and its value.
 const ENTRY_BYTES: usize = 8;
 
@@ -112,8 +114,6 @@ impl Store {
         // Each row's versions then go from the newest to the oldest, with the last one of each commit.
         changes.chunk_by_mut(|one, next| one.key == next.key).for_each(<[_]>::reverse);
         changes.dedup_by(|next, one| (next.lsn, next.key) == (one.lsn, one.key));
-        // The lookups below meet any error again.
-        drop(table.data.trees.copy_tree(0).fetch_in_parallel(&changes, |change| change.key));
         let mut rest = &changes[..];
         while !rest.is_empty() {
             rest = &rest[self.add_runs(table, rest, is_hot)?..];
@@ -131,9 +131,15 @@ impl Store {
         };
         let (mut writer, mut effect, mut old_bytes) = (open(0), Effect::default(), 0);
         let (mut indexes, mut buffer, mut count) = (IndexChanges::new(table), Vec::new(), 0);
+        let mut fetched = 0;
         for versions in changes.chunk_by(|one, next| one.key == next.key) {
             if indexes.entries.iter().map(EntryBuffer::size_bytes).sum::<usize>() > MAX_ENTRY_BYTES {
                 break;
+            }
+            if count >= fetched {
+                fetched = changes.len().min(count + FETCHED_CHANGES);
+                // The lookups below meet any error again.
+                drop(stored.fetch_in_parallel(&changes[count..fetched], |change| change.key));
             }
             count += versions.len();
             let found = stored.get(versions[0].key, NEWEST)?;
