@@ -1,4 +1,4 @@
-"""Run the quick start and the newest Django on conda-forge's build of the newest Python. This downloads packages."""
+"""Run the quick start and Django on conda-forge's build of the newest Python. This downloads packages."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.support.skips import needs_mysqlclient, needs_programs
 
 pytestmark = [pytest.mark.cluster, needs_programs("micromamba")]
 
-VERSION = "3.14"
+VERSION = "3.15"
 #: The other variables stay, because they may configure the package index.
 ENVIRONMENT = {
     name: value for name, value in os.environ.items() if not name.startswith(("PYTHON", "PYTEST_", "AURORA_MYSQL_"))
@@ -69,8 +69,8 @@ def test_the_quick_start_works_with_the_locked_dependencies(tmp_path: Path, inst
 
 
 @needs_mysqlclient
-@pytest.mark.exhaustive  # tests/clients runs the application by default, with the Django of the checkout's Python
-def test_the_django_application_works_with_the_newest_django(tmp_path: Path) -> None:
+@pytest.mark.exhaustive  # tests/clients runs the application by default, on the checkout's Python
+def test_the_django_application_works_on_the_newest_python(tmp_path: Path) -> None:
     tests = ("tests/clients/test_django_application.py", "--fail-on-skip", f"--basetemp={tmp_path}")
     assert f"Python {VERSION}." in run("scripts/environment", VERSION, "locked", "python", "-m", "pytest", *tests)
     python = ROOT / f".venv/environments/{VERSION}-locked/bin/python"

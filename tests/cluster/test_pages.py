@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster import ROOT
-from tests.support.installation import MATURIN, build_cargo_environment, lock_build
+from tests.support.installation import MATURIN, PYTHON_VERSION, build_cargo_environment, lock_build
 from tests.support.simulated_user import SimulatedUser
 from tests.support.skips import require_postgresql
 
@@ -45,12 +45,13 @@ GUIDES = [
 def _environment(home: Path) -> dict[str, str]:
     """Return the environment of an ordinary user.
 
-    The dependencies are linked from the test environment instead of installed, so `python3` must be the tests' Python.
+    The dependencies are linked from the test environment instead of installed, so the manual's Python must be the
+    tests' own.
     """
     programs, packages = home / "programs", home / "packages"
     for directory in (programs, packages):
         directory.mkdir()
-    python = programs / "python3"
+    python = programs / f"python{PYTHON_VERSION}"
     python.write_text(f'#!/bin/sh\nexec {Path(sys.executable).resolve()} "$@"\n')
     python.chmod(0o755)
     for entry in Path(sysconfig.get_path("purelib")).iterdir():

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from pathlib import Path
 
 import pytest
@@ -12,10 +11,7 @@ from tests.support.container import Container, container, list_build_mounts, pre
 from tests.support.doc_blocks import blocks
 from tests.support.installation import CARGO_TARGET_DIR, lock_build
 
-pytestmark = [
-    pytest.mark.cluster,
-    pytest.mark.skipif(sys.base_prefix != "/usr", reason="the tests' packages are not for the system's Python"),
-]
+pytestmark = pytest.mark.cluster
 
 AS_OWNER = "cd /var/lib/aurora-mysql; sudo -u aurora-mysql aurora-mysql"
 

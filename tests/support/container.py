@@ -6,6 +6,7 @@ import os
 import shutil
 import signal
 import subprocess
+import sys
 import sysconfig
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
@@ -14,9 +15,10 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster import wait_for
-from tests.support.installation import CARGO_HOME, MATURIN, copy_project, find_rust
+from tests.support.installation import CARGO_HOME, MATURIN, PYTHON_VERSION, copy_project, find_rust
 
 PACKAGES = Path(sysconfig.get_path("purelib"))
+_PYTHON_PREFIX = Path(sys.base_prefix).resolve()
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
@@ -111,8 +113,21 @@ def container(directory: Path, shown: Mapping[str, Path], writable: Path, networ
 
 def list_build_mounts() -> dict[str, Path]:
     """Return the mounts for `prepare_checkout`. Cargo reuses a build only if it finds everything at the same paths."""
-    rust = {str(path): path for path in (CARGO_HOME, find_rust()) if not path.is_relative_to("/usr")}
-    return {"/opt/packages": PACKAGES, **rust}
+    tools = (CARGO_HOME, find_rust(), _PYTHON_PREFIX)
+    return {"/opt/packages": PACKAGES} | {str(path): path for path in tools if not path.is_relative_to("/usr")}
+
+
+def _link_python(root: Path) -> None:
+    """Make the tests' Python the one that the manual names, because the linked packages are compiled for it."""
+    python = _PYTHON_PREFIX / f"bin/python{sysconfig.get_python_version()}"
+    command = root / f"usr/local/bin/python{PYTHON_VERSION}"
+    if command != root / python.relative_to("/"):
+        command.unlink(missing_ok=True)
+        command.symlink_to(python)
+    # The service's user must reach it even in a private home directory. This changes only the overlay.
+    for parent in (root / _PYTHON_PREFIX.relative_to("/")).parents:
+        if parent.is_relative_to(root) and parent.exists():
+            parent.chmod(parent.stat().st_mode | 0o001)
 
 
 def prepare_checkout(root: Path) -> None:
@@ -130,4 +145,4 @@ def prepare_checkout(root: Path) -> None:
     options = "no-deps = 1\nno-index = 1\nno-build-isolation = 0\n"
     (root / "opt/aurora-mysql/pip.conf").write_text(f"[install]\n{options}")
     (root / "etc/apt/apt.conf.d/99-offline").write_text('APT::Get::Simulate "true";\n')
-    (root / "usr/local/bin/python3").unlink(missing_ok=True)
+    _link_python(root)

@@ -22,6 +22,8 @@ LAST_RELEASE = "7834b0641b1278dd45379463155fd0be8580f5cc"
 #: A rolling upgrade refuses this release, 0.5. It costs another build of a core, so only ``--exhaustive`` runs it.
 REFUSED_RELEASE = "40827a3674e625a3fa8708de959aab2ff4ebbde6"
 _PROJECT_FILES = ("pyproject.toml", "README.md", "aurora_mysql", "replicas")
+#: The version that the manual's commands and the image name.
+PYTHON_VERSION = (ROOT / ".python-version").read_text().strip()
 MATURIN = Path(sys.executable).with_name("maturin")
 CARGO_HOME = Path(os.environ.get("CARGO_HOME") or Path.home() / ".cargo")
 CARGO_TARGET_DIR = ROOT / (os.environ.get("CARGO_TARGET_DIR") or CRATE / "target")
@@ -31,7 +33,7 @@ def copy_project(checkout: Path) -> None:
     """Copy the sources, with their modification times, by which Cargo recognises them as already compiled."""
     generated = shutil.ignore_patterns("__pycache__", "target", "*.so")
     checkout.mkdir(parents=True, exist_ok=True)
-    for name in (*_PROJECT_FILES, "conf", "scripts"):
+    for name in (*_PROJECT_FILES, ".python-version", "conf", "scripts"):
         if (ROOT / name).is_dir():
             shutil.copytree(ROOT / name, checkout / name, symlinks=True, ignore=generated)
         else:

@@ -23,7 +23,7 @@ SETTINGS = tomllib.loads((ROOT / "pyproject.toml").read_text())
 EXTRAS = SETTINGS["project"]["optional-dependencies"]
 
 
-@pytest.mark.parametrize("python", ["3.11", "3.12", "3.13", "3.14"])
+@pytest.mark.parametrize("python", ["3.14", "3.15"])
 def test_the_lock_file_has_one_allowed_version_of_each_requirement(python: str) -> None:
     markers = {"python_version": python, "python_full_version": f"{python}.2"}
     versions = {}
@@ -89,12 +89,41 @@ def test_start_refuses_other_systems_before_it_installs_anything(tmp_path: Path)
     assert done.stderr.startswith("aurora-mysql runs only on Linux, and this system is Darwin.")
 
 
+@pytest.mark.parametrize("script", ["start", "test"])
+@pytest.mark.parametrize("found", ["Python 3.11.2", "a Python that no longer runs"])
+def test_an_outdated_venv_is_reported_and_kept(tmp_path: Path, script: str, found: str) -> None:
+    shutil.copytree(ROOT / "scripts", tmp_path / "scripts")
+    write_program(tmp_path / ".venv/bin/pip", "echo pip has run >&2")
+    if found.startswith("Python"):
+        write_program(tmp_path / ".venv/bin/python", f'[ "$1" = --version ] && echo {found}')
+    else:
+        (tmp_path / ".venv/bin/python").symlink_to("removed")
+    command = [tmp_path / "scripts" / script]
+    done = subprocess.run(command, env={"PATH": os.environ["PATH"]}, capture_output=True, text=True)
+    assert done.returncode == 1
+    problem, advice = done.stderr.splitlines()
+    assert problem == f"aurora-mysql needs Python 3.14 or newer, but {tmp_path}/.venv has {found}."
+    assert "remove that directory" in advice
+    assert (tmp_path / ".venv/bin/pip").exists()
+
+
+@pytest.mark.parametrize(
+    ("working", "expected"),
+    [(("python3.14", "python3.15"), "python3.14"), (("python3.15",), "python3.15"), ((), "python3")],
+)
+def test_the_oldest_tested_python_that_runs_is_chosen(tmp_path: Path, working: tuple[str, ...], expected: str) -> None:
+    for name in ("python3.14", "python3.15"):
+        write_program(tmp_path / name, "true" if name in working else "exit 127")  # as pyenv's shims do
+    assert run_prepare("PYTHON= PATH=$2; find_python", tmp_path) == expected
+
+
 @pytest.mark.parametrize(
     ("change", "expected"),
     [
-        ("sys.version_info = (3, 10, 9)", "needs Python 3.11 or newer, but .* is Python 3.10.*refused$"),
+        ("sys.version_info = (3, 13, 9)", "needs Python 3.14 or newer, but .* is Python 3.13.*refused$"),
         ("sys.version_info = (3, 14, 9)", "^accepted$"),
-        ("sys.version_info = (3, 15, 0)", "tested with Python 3.11 to 3.14, but .* is Python 3.15.*accepted$"),
+        ("sys.version_info = (3, 15, 9)", "^accepted$"),
+        ("sys.version_info = (3, 16, 0)", "tested with Python 3.14 and 3.15, but .* is Python 3.16.*accepted$"),
         ("sysconfig.get_config_var = dict(Py_GIL_DISABLED=1).get", "free-threaded.*refused$"),
     ],
 )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -17,6 +18,7 @@ from packaging.requirements import Requirement
 from aurora_mysql.cluster.commands.help import SAMPLES
 from tests.support.cluster import ROOT
 from tests.support.installation import build_cargo_environment, copy_project, lock_build
+from tests.support.kubernetes.image import PYTHON_IMAGE, RUST_IMAGE
 from tests.support.prepare import CRATE, run_prepare
 
 PACKAGES = ("aurora_mysql/", "replicas/")
@@ -44,7 +46,7 @@ def test_distributions_have_every_source_file_and_nothing_else(tmp_path: Path, i
     with lock_build():
         subprocess.run(build, cwd=tmp_path, env=os.environ | build_cargo_environment(), check=True)
 
-    with zipfile.ZipFile(next(tmp_path.glob("dist/*-cp311-abi3-*.whl"))) as wheel:
+    with zipfile.ZipFile(next(tmp_path.glob("dist/*-cp314-abi3-*.whl"))) as wheel:
         packaged = {name for name in wheel.namelist() if ".dist-info/" not in name}
         assert packaged == {LIBRARY, *(name for name in sources if not Path(name).is_relative_to(CRATE))}
         assert wheel.read(LIBRARY).startswith(b"\x7fELF")
@@ -60,12 +62,19 @@ def test_docker_build_gets_the_samples_and_no_other_file_of_conf() -> None:
     assert admitted == {*SAMPLES, "constraints.txt", "docker/cluster.toml"}
 
 
+def test_docker_build_uses_the_required_versions_and_has_a_stand_in_for_each_image() -> None:
+    images = set(re.findall(r"(?m)^FROM (\S+:\S+)", (ROOT / "conf/docker/Dockerfile").read_text()))
+    assert images == {name.rpartition("/")[2] for name in (PYTHON_IMAGE, RUST_IMAGE)}
+    rust_version = tomllib.loads((ROOT / CRATE / "Cargo.toml").read_text())["package"]["rust-version"]
+    assert f"rust:{rust_version}-slim-bookworm" in images
+
+
 @pytest.fixture
 def checkout(tmp_path: Path) -> Path:
     """Return a checkout with a minimal crate, at a path with a space."""
     root = tmp_path / "a checkout"
     write_file(root / "scripts/prepare", (ROOT / "scripts/prepare").read_text())
-    write_file(root / CRATE / "Cargo.toml", 'rust-version = "1.90"\n')
+    write_file(root / CRATE / "Cargo.toml", 'rust-version = "1.100"\n')
     (root / ".venv").mkdir()
     return root
 
@@ -86,13 +95,20 @@ def test_core_is_compiled_after_each_change_of_its_sources(checkout: Path) -> No
     assert update() == "compiled"
 
 
-@pytest.mark.parametrize(("version", "is_old"), [("1.89.1", True), ("", True), ("1.90.0", False), ("1.100.0", False)])
+@pytest.mark.parametrize(("version", "is_old"), [("1.99.1", True), ("", True), ("1.100.0", False), ("1.101.0", False)])
 def test_rust_is_installed_if_it_is_too_old(checkout: Path, version: str, is_old: bool) -> None:
     for name in ("rustc", "cargo"):
         program = checkout / ".venv/rust/bin" / name
         write_file(program, f"#!/bin/sh\necho '{name} {version}'\n")
         program.chmod(0o755)
-    assert ("Rust 1.90 or newer will be installed" in run_prepare('print_core_plan "$1"', checkout=checkout)) == is_old
+    assert ("Rust 1.100 or newer will be installed" in run_prepare('print_core_plan "$1"', checkout=checkout)) == is_old
+
+
+@pytest.mark.parametrize(("micromamba", "uses_rustup"), [("true", False), ("false", True)])
+def test_rustup_is_used_if_conda_forge_lacks_the_version(checkout: Path, micromamba: str, uses_rustup: bool) -> None:
+    mocks = f'micromamba() {{ {micromamba}; }}; has_rust() {{ :; }}; pip_install() {{ echo "installs $2"; exit; }}'
+    output = run_prepare(f'{mocks}; find_toolchain "$1"; install_rust "$1"', checkout=checkout)
+    assert (output == "installs puccinialin") == uses_rustup
 
 
 @pytest.mark.parametrize("commands", ["'false; true' true", "true 'false; true'", "'run_together false true' true"])

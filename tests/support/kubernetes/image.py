@@ -1,4 +1,4 @@
-"""Builds of conf/docker/Dockerfile without an image registry: Buildah, on a base image from debootstrap."""
+"""Builds of conf/docker/Dockerfile without an image registry: Buildah, on stand-ins for the official images."""
 
 from __future__ import annotations
 
@@ -10,13 +10,40 @@ import subprocess
 import time
 from pathlib import Path
 
-BASE = "docker.io/library/debian:bookworm-slim"
+from tests.support.installation import PYTHON_VERSION, find_rust
+
+PYTHON_IMAGE = f"docker.io/library/python:{PYTHON_VERSION}-slim-bookworm"
+RUST_IMAGE = "docker.io/library/rust:1.100-slim-bookworm"
 SANDBOX = "localhost/sandbox:latest"
-# Only the security updates have the required Rust.
 _SECURITY_UPDATES = "deb http://deb.debian.org/debian-security bookworm-security main\n"
 # Each change to the core adds gigabytes of layers, and the base image needs its updates.
 _MAX_CACHE_AGE_S = 7 * 86400
 _AUTHORITIES = "/run/build-authorities.crt"
+_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+
+
+def _add_python(root: Path) -> None:
+    """Install conda-forge's Python, with its commands where the official image has them."""
+    # Directly in /usr/local, its libraries would take the place of Debian's in all other programs.
+    prefix = Path("/usr/local/python")
+    packages = [f"python={PYTHON_VERSION}", f"python_abi={PYTHON_VERSION}=*_cp{PYTHON_VERSION.replace('.', '')}"]
+    places = [f"--prefix={root / prefix.relative_to('/')}", f"--relocate-prefix={prefix}"]
+    create = ["micromamba", "create", "-y", "--always-copy", *places, "-c", "conda-forge", *packages]
+    subprocess.run(create, stdout=subprocess.DEVNULL, check=True)
+    for name in ("python", "python3", f"python{PYTHON_VERSION}"):
+        (root / "usr/local/bin" / name).symlink_to(prefix / "bin" / name)
+
+
+def _add_rust(root: Path) -> None:
+    """Copy this machine's Rust into the two directories of the official image. Links replace rustup's proxies."""
+    if find_rust() in (Path("/usr"), Path("/usr/local")):
+        raise SystemExit("The stand-in for Rust's image needs a Rust in a directory of its own, such as rustup's.")
+    toolchain = Path("rustup/toolchains/local")
+    shutil.copytree(find_rust(), root / "usr/local" / toolchain, symlinks=True, ignore=shutil.ignore_patterns("doc"))
+    programs = root / "usr/local/cargo/bin"
+    programs.mkdir(parents=True)
+    for name in ("cargo", "rustc"):
+        (programs / name).symlink_to("../.." / toolchain / "bin" / name)
 
 
 class Builder:
@@ -52,7 +79,7 @@ class Builder:
         self._run("config", *settings, container)
         self._run("commit", "--quiet", "--rm", container, name)
 
-    def _create_base(self) -> None:
+    def _create_python_image(self) -> None:
         root = self._directory / "base"
         shutil.rmtree(root, ignore_errors=True)
         subprocess.run(["unshare", "--mount", "debootstrap", "--variant=minbase", "bookworm", root], check=True)
@@ -64,7 +91,16 @@ class Builder:
         (root / "etc/apt/apt.conf.d/clean").write_text('DPkg::Post-Invoke {"rm -f /var/cache/apt/archives/*.deb";};\n')
         (root / "usr/sbin/policy-rc.d").write_text("#!/bin/sh\nexit 101\n")
         (root / "usr/sbin/policy-rc.d").chmod(0o755)
-        self._import_directory(root, BASE, "--env=PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
+        _add_python(root)
+        self._import_directory(root, PYTHON_IMAGE, f"--env=PATH={_PATH}")
+        shutil.rmtree(root)
+
+    def _create_rust_image(self) -> None:
+        """The Dockerfile only copies from this image, so it needs no operating system."""
+        root = self._directory / "rust"
+        shutil.rmtree(root, ignore_errors=True)
+        _add_rust(root)
+        self._import_directory(root, RUST_IMAGE, f"--env=PATH=/usr/local/cargo/bin:{_PATH}")
         shutil.rmtree(root)
 
     def _list_registry_mounts(self) -> list[str]:
@@ -80,8 +116,10 @@ class Builder:
         return [f"--volume={outside}:{inside}:ro" for inside, outside in mounts.items()]
 
     def build(self, checkout: Path, name: str) -> None:
-        if not self._has_image(BASE):
-            self._create_base()
+        if not self._has_image(PYTHON_IMAGE):
+            self._create_python_image()
+        if not self._has_image(RUST_IMAGE):
+            self._create_rust_image()
         dockerfile = checkout / "conf/docker/Dockerfile"
         options = ["--layers", "--pull-never", "--isolation=chroot", *self._list_registry_mounts()]
         files = [f"--file={dockerfile}", f"--ignorefile={dockerfile}.dockerignore"]
