@@ -9,7 +9,6 @@ import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import ExitStack, asynccontextmanager, suppress
 from functools import partial
-from typing import TypeVar
 
 from aurora_mysql.core._native import FetchError, StoreError
 from aurora_mysql.engine.engine import Engine
@@ -28,7 +27,6 @@ from replicas.shared_runs import ReadRedo, upload_runs
 
 log = logging.getLogger(__name__)
 
-_T = TypeVar("_T")
 
 #: An empty file that exists while the instance takes a checkpoint. Earlier releases kept a copy under this name.
 IN_PROGRESS_MARKER = "checkpoint.copy"
@@ -271,10 +269,10 @@ class Checkpointer:
         return pins.enter_context(store.pin(lambda kept: kept[0] if kept else newest))
 
     @asynccontextmanager
-    async def _pinning(self, work: Callable[[ExitStack], _T]) -> AsyncIterator[_T]:
+    async def _pinning[T](self, work: Callable[[ExitStack], T]) -> AsyncIterator[T]:
         """Run `work` on a thread, and keep the pins that it adds until the context ends."""
 
-        def run() -> tuple[_T, ExitStack]:
+        def run() -> tuple[T, ExitStack]:
             with ExitStack() as pins:
                 return work(pins), pins.pop_all()
 

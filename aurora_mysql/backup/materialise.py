@@ -14,7 +14,6 @@ import sys
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import closing
 from pathlib import Path
-from typing import TypeVar
 
 import duckdb
 import msgpack
@@ -62,8 +61,6 @@ _CHECKPOINT_DIVISOR = 2
 #: A restored file is read in batches of about this size. Rows are converted in smaller steps, since their sizes vary.
 _READ_BYTES = 8 << 20
 _STEPS_PER_READ = 16
-
-_Batch = TypeVar("_Batch", pa.RecordBatch, list[Row])
 
 
 def materialise(
@@ -204,9 +201,9 @@ class RestoredFile:
 
         return self._scan(table, expressions, read)
 
-    def _scan(
-        self, table: Table, expressions: Sequence[str], read: Callable[[str, int], Iterator[_Batch]]
-    ) -> Iterator[_Batch]:
+    def _scan[Batch: (pa.RecordBatch, list[Row])](
+        self, table: Table, expressions: Sequence[str], read: Callable[[str, int], Iterator[Batch]]
+    ) -> Iterator[Batch]:
         """Yield the batches that `read` gets from a query, given the number of rows that fit into one.
 
         If very large values exceed `memory_bytes`, this continues with a higher limit and smaller batches.

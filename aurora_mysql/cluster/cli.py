@@ -44,7 +44,7 @@ from aurora_mysql.cluster.commands.subcommands import (
     parse_duration,
 )
 from aurora_mysql.cluster.fleet.token_source import TOKEN_VARIABLE, take_token
-from aurora_mysql.cluster.process.methods import R, Request
+from aurora_mysql.cluster.process.methods import Request
 from aurora_mysql.cluster.process.rpc import ControlClient, ControlError
 from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
 from aurora_mysql.cluster.state.cluster_key import unlock_cluster
@@ -324,7 +324,7 @@ def _detach_from_terminal() -> None:
     log.warning("the terminal was closed; the cluster keeps running until `aurora-mysql stop`")
 
 
-def _call_supervisor(options: argparse.Namespace, request: Request[R], *, timeout_s: float = 120.0) -> R:
+def _call_supervisor[R](options: argparse.Namespace, request: Request[R], *, timeout_s: float = 120.0) -> R:
     directory = DataDir(_load_config(options).data_dir)
     check_not_waiting(directory)
     directory.load()

@@ -1,6 +1,6 @@
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
-from typing import IO, Any, Literal, Protocol, TypeAlias, TypeVar, TypeVarTuple, final, overload
+from typing import IO, Any, Literal, Protocol, final, overload
 
 import pyarrow as pa
 from _typeshed import HasFileno
@@ -24,25 +24,22 @@ from aurora_mysql.core.types import (
 )
 from aurora_mysql.util.lsn import Lsn
 
-_Arguments = TypeVarTuple("_Arguments")
-_Result = TypeVar("_Result")
-
 #: SQL values. The class of each depends on its column's type, which no annotation can express.
-_Row: TypeAlias = tuple[Any, ...]
+type _Row = tuple[Any, ...]
 #: The id of an owner of locks, and that of its session.
-_Owner: TypeAlias = tuple[int, int]
+type _Owner = tuple[int, int]
 #: A point in a transaction's write set, and in the list of its locks.
-_Mark: TypeAlias = tuple[object, int]
+type _Mark = tuple[object, int]
 #: A normalized key, the committed row, the new or the deleted row, and whether it is deleted.
-_Change: TypeAlias = tuple[_Row, _Row | None, _Row, bool]
+type _Change = tuple[_Row, _Row | None, _Row, bool]
 #: The new rows, their old values as in `RowsBefore.upserts`, the deleted rows, and `TableChange.transactions`.
-_NetChanges: TypeAlias = tuple[Rows, Rows | None, Rows, bytes]
+type _NetChanges = tuple[Rows, Rows | None, Rows, bytes]
 #: The type, the body and the flags of a binary log event.
-_Event: TypeAlias = tuple[int, bytes, int]
+type _Event = tuple[int, bytes, int]
 #: How an inverted index splits a row. See `engine/inverted_indexes.py`.
-_Splitter: TypeAlias = Tokenizer | str | None
+type _Splitter = Tokenizer | str | None
 #: See `StoreLayout.schema`.
-_Schema: TypeAlias = tuple[
+type _Schema = tuple[
     Sequence[str],
     int,
     Sequence[tuple[int, Collation] | None],
@@ -50,22 +47,22 @@ _Schema: TypeAlias = tuple[
     Sequence[_Splitter],
 ]
 #: A row count, and each column's Arrow buffers: validity, fixed-width values or offsets, and string data.
-_Batch: TypeAlias = tuple[int, list[tuple[bytes, bytes, bytes]]]
+type _Batch = tuple[int, list[tuple[bytes, bytes, bytes]]]
 
 # The core returns plain tuples. These are the fields of the classes with the same names in `core/types.py`.
-_NativeTotals: TypeAlias = tuple[float, float, float, float, int, int, list[tuple[int, float]]]
-_LockEntry: TypeAlias = tuple[_Row, int, int, str, float | None]
-_LockCounts: TypeAlias = tuple[int, int, int, int]
-_LockStatistics: TypeAlias = tuple[int, int, int, int, float, float]
-_WriteCounts: TypeAlias = tuple[int, int, int, int, int, int, int, int]
-_Runs: TypeAlias = list[tuple[list[int], int, int, bool]]
-_Folded: TypeAlias = tuple[bytes, str, list[object], list[object], _Runs, tuple[int, int, int] | None, bool, bool]
-_LongStatement: TypeAlias = tuple[
+type _NativeTotals = tuple[float, float, float, float, int, int, list[tuple[int, float]]]
+type _LockEntry = tuple[_Row, int, int, str, float | None]
+type _LockCounts = tuple[int, int, int, int]
+type _LockStatistics = tuple[int, int, int, int, float, float]
+type _WriteCounts = tuple[int, int, int, int, int, int, int, int]
+type _Runs = list[tuple[list[int], int, int, bool]]
+type _Folded = tuple[bytes, str, list[object], list[object], _Runs, tuple[int, int, int] | None, bool, bool]
+type _LongStatement = tuple[
     str, _Row, _Row, _Runs, list[bytes], set[int], set[int], int, tuple[TextRows, tuple[int, int, int]] | None
 ]
-_Effects: TypeAlias = tuple[int, int, int | None, int | None, Lsn, object, int]
-_PostgresqlState: TypeAlias = tuple[bool, int | None, bool, bool, object, list[tuple[int, int]]]
-_Departure: TypeAlias = tuple[
+type _Effects = tuple[int, int, int | None, int | None, Lsn, object, int]
+type _PostgresqlState = tuple[bool, int | None, bool, bool, object, list[tuple[int, int]]]
+type _Departure = tuple[
     _Effects,
     Transaction | None,
     tuple[int, bytes, RecordFields] | None,
@@ -75,7 +72,7 @@ _Departure: TypeAlias = tuple[
     bool,
     str | None,
 ]
-_RelayDeparture: TypeAlias = tuple[
+type _RelayDeparture = tuple[
     tuple[bytes, bytes],
     tuple[bytes, bytes],
     tuple[bytes, bytes] | None,
@@ -300,7 +297,7 @@ class RowEncoder:
     def encode_images(self, rows: Iterable[_Row]) -> bytes: ...
 
 #: The upserts, their old values, the deleted rows and the transaction numbers of a change.
-_ChangeParts: TypeAlias = tuple[Iterable[_Row], Iterable[_Row | None] | None, Iterable[_Row | None], bytes | None]
+type _ChangeParts = tuple[Iterable[_Row], Iterable[_Row | None] | None, Iterable[_Row | None], bytes | None]
 
 @final
 class RowTransactions:
@@ -1063,7 +1060,7 @@ class MissedPages:
     def start_fetch(self, on_fetched: Callable[[], object]) -> bool:
         """Have a thread of the core call `fetch` and then `on_fetched`. Return False if too many fetches wait."""
 
-def call_without_waiting(read: Callable[[], _Result]) -> _Result | MissedPages:
+def call_without_waiting[Result](read: Callable[[], Result]) -> Result | MissedPages:
     """Call `read`, whose reads of the store raise BlockingIOError instead of waiting for the disk."""
 
 def release_unused_memory() -> None:
@@ -1335,7 +1332,7 @@ class WritePlan:
     def __init__(self, table: TableDescription, json: str, programs: Sequence[Program], constants: _Row) -> None: ...
 
 #: The rows that an operation has produced, or the name, the table and the arguments of a request.
-_WriterStep: TypeAlias = list[_Row] | tuple[Request, int | None, list[Any]]
+type _WriterStep = list[_Row] | tuple[Request, int | None, list[Any]]
 
 @final
 class RowWriter:
@@ -1388,7 +1385,7 @@ class StatementIdentity:
     def __init__(self, database: bytes, text: bytes, values: Sequence[bytes | None]) -> None: ...
     @staticmethod
     def get_running() -> StatementIdentity | None: ...
-    def call(self, function: Callable[[*_Arguments], _Result], *arguments: *_Arguments) -> _Result:
+    def call[Result, *Arguments](self, function: Callable[[*Arguments], Result], *arguments: *Arguments) -> Result:
         """Call `function` while this is the thread's running statement."""
     def find_refusal_s(self) -> int | None:
         """Return for how many more seconds the statement is refused, if it is."""

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from aurora_mysql.core._native import CommitPipeline, Rows, Throttle, VolumeLog
 from aurora_mysql.core.types import CommitOutcome
@@ -34,7 +34,6 @@ log = logging.getLogger(__name__)
 
 _MAX_FIRST_STEP_US = 100_000
 
-_T = TypeVar("_T")
 
 #: A commit with more rows or bytes is encoded on another thread, so that it doesn't block the event loop.
 MAX_INLINE_ENCODED_ROWS = 10_000
@@ -387,7 +386,7 @@ def _build_error(outcome: CommitOutcome) -> MySQLError | None:
     return mysql_error(ER.ERROR_DURING_COMMIT, 5, reason)
 
 
-def _call_safely(callback: Callable[[_T], None], argument: _T) -> None:
+def _call_safely[T](callback: Callable[[T], None], argument: T) -> None:
     """Call one commit's callback, whose failure must not prevent those of the others."""
     try:
         callback(argument)

@@ -7,13 +7,10 @@ import heapq
 from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 from time import perf_counter
-from typing import Any, TypeVar
+from typing import Any
 
 from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.errors import ER, mysql_error
-
-_Item = TypeVar("_Item")
-_Value = TypeVar("_Value")
 
 SLICE_S = 0.002
 _ITEMS_PER_STEP = 10_000
@@ -25,8 +22,8 @@ async def ensure_task() -> None:
         await asyncio.sleep(0)
 
 
-async def wait_unless_killed(
-    ctx: Interruptible | None, work: asyncio.Future[_Item], timeout_s: float | None = None
+async def wait_unless_killed[Item](
+    ctx: Interruptible | None, work: asyncio.Future[Item], timeout_s: float | None = None
 ) -> None:
     """Wait until `work` is done or the time is up, without cancelling it. Raises 1317 if the statement is killed."""
     ended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
@@ -51,7 +48,7 @@ async def run_to_end(steps: Iterator[None]) -> None:
             pass
 
 
-async def clear_in_slices(items: list[_Item] | set[_Item] | dict[_Item, _Value]) -> None:
+async def clear_in_slices[Item, Value](items: list[Item] | set[Item] | dict[Item, Value]) -> None:
     """Empty a collection, and let other sessions run meanwhile. Freeing a million rows at once takes 0.2 s."""
     remove = items.popitem if isinstance(items, dict) else items.pop
     while len(items) > _ITEMS_PER_STEP:
@@ -61,11 +58,11 @@ async def clear_in_slices(items: list[_Item] | set[_Item] | dict[_Item, _Value])
     items.clear()
 
 
-async def sort_in_slices(items: Sequence[_Item], key: Callable[[_Item], Any]) -> list[_Item]:
+async def sort_in_slices[Item](items: Sequence[Item], key: Callable[[Item], Any]) -> list[Item]:
     """Return the items in a stable order, and let other sessions run meanwhile. `sorted` would block even a thread."""
     if len(items) <= _ITEMS_PER_STEP:
         return sorted(items, key=key)
-    runs: list[list[_Item]] = []
+    runs: list[list[Item]] = []
     for start in range(0, len(items), _ITEMS_PER_STEP):
         run = sorted(items[start : start + _ITEMS_PER_STEP], key=key)
         if runs and key(runs[-1][-1]) <= key(run[0]):
@@ -73,7 +70,7 @@ async def sort_in_slices(items: Sequence[_Item], key: Callable[[_Item], Any]) ->
         else:
             runs.append(run)
         await asyncio.sleep(0)
-    merged, result = heapq.merge(*runs, key=key), list[_Item]()
+    merged, result = heapq.merge(*runs, key=key), list[Item]()
     while part := list(islice(merged, _ITEMS_PER_STEP)):
         result += part
         await asyncio.sleep(0)

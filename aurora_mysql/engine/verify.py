@@ -19,6 +19,7 @@ from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.rowstore.page_waits import convert_fetch_error, read_cached
 from aurora_mysql.engine.rowstore.table_rows import TableRows
+from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.time_slice import TimeSlice, wait_unless_killed
 from aurora_mysql.engine.transaction.queries import query_stream
 from aurora_mysql.engine.transaction.row_reads import get_from_duckdb
@@ -54,7 +55,7 @@ async def find_mismatched_keys(engine: Engine, ctx: ClientSession, table: Table)
     return []
 
 
-async def _find_readable(engine: Engine, ctx: ClientSession, table: Table) -> TableRows | None:
+async def _find_readable(engine: EngineState, ctx: ClientSession, table: Table) -> TableRows | None:
     """Wait until the row store has applied a table's commits. Return None if it lacks the table."""
     stored = engine.row_store.table(table.id)
     while stored is not None and stored.is_loaded and stored.copy is not None and not stored.copy.is_idle:
@@ -104,7 +105,7 @@ async def _compare_groups(tx: Transaction, stored: TableRows, groups: set[int]) 
     return mismatches
 
 
-async def _read_duckdb(tx: Transaction, stored: TableRows) -> AsyncGenerator[tuple[Key, Row], None]:
+async def _read_duckdb(tx: Transaction, stored: TableRows) -> AsyncGenerator[tuple[Key, Row]]:
     table, time_slice = stored.keys.table, TimeSlice(tx.ctx)
     names = ", ".join(quote(column.name) for column in table.columns)
     stream = await query_stream(tx, f"SELECT {names} FROM {table.physical_name}", tables=[table])
@@ -118,7 +119,7 @@ async def _read_duckdb(tx: Transaction, stored: TableRows) -> AsyncGenerator[tup
         await stream.aclose()
 
 
-async def _read_row_store(tx: Transaction, stored: TableRows) -> AsyncGenerator[tuple[Key, Row], None]:
+async def _read_row_store(tx: Transaction, stored: TableRows) -> AsyncGenerator[tuple[Key, Row]]:
     """Yield the table's rows, apart from those that are too large for the row store."""
     last: Key = ()
     time_slice, limit, skipped = TimeSlice(tx.ctx), _BATCH_ROWS, 0

@@ -141,7 +141,7 @@ def _match_arn(template: str, context: RequestContext, given: str) -> Outcome:
         patterns, fields = pattern.split(":", _ARN_FIELDS - 1), given.split(":", _ARN_FIELDS - 1)
         if len(patterns) < _ARN_FIELDS:
             return fnmatchcase(given, pattern)
-        return len(fields) == _ARN_FIELDS and all(map(fnmatchcase, fields, patterns))
+        return len(fields) == _ARN_FIELDS and all(map(fnmatchcase, fields, patterns, strict=False))
 
     return match_pattern(template, context, test)
 

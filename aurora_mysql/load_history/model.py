@@ -9,12 +9,10 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, field, replace
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import msgpack
 import zstandard
-
-_Key = TypeVar("_Key", bound=Hashable)
 
 #: A stored period describes at most this many of each. The load of the others is kept without its details.
 MAX_STATEMENTS, MAX_BLOCKERS, MAX_DEADLOCKS, MAX_ACTIVITIES = 50, 20, 10, 300
@@ -112,7 +110,7 @@ def clip_text(text: str, max_bytes: int) -> str:
     return text[:max_bytes].encode(errors="replace")[:max_bytes].decode(errors="ignore")
 
 
-def rank(seconds: Mapping[_Key, float]) -> list[tuple[_Key, float]]:
+def rank[Key: Hashable](seconds: Mapping[Key, float]) -> list[tuple[Key, float]]:
     """Return the items with the most load first."""
     return sorted(seconds.items(), key=lambda item: -item[1])
 
@@ -140,8 +138,8 @@ class Period:
     def is_empty(self) -> bool:
         return not (self.seconds or self.deadlock_count)
 
-    def sum_by(self, get_key: Callable[[Activity], _Key]) -> defaultdict[_Key, float]:
-        sums = defaultdict[_Key, float](float)
+    def sum_by[Key: Hashable](self, get_key: Callable[[Activity], Key]) -> defaultdict[Key, float]:
+        sums = defaultdict[Key, float](float)
         for activity, seconds in self.seconds.items():
             sums[get_key(activity)] += seconds
         return sums
@@ -248,10 +246,7 @@ class Period:
         return period if version == _FORMAT else None
 
 
-_Details = TypeVar("_Details")
-
-
-def _keep_largest(details: dict[str, _Details], seconds: Mapping[str, float], count: int) -> dict[str, _Details]:
+def _keep_largest[Details](details: dict[str, Details], seconds: Mapping[str, float], count: int) -> dict[str, Details]:
     keys = [key for key, _ in rank(seconds) if key in details]
     return {key: details[key] for key in keys[:count]}
 

@@ -54,7 +54,7 @@ def compare_definitions(
         digests = [item.digest, other.digest]
         if not texts:
             state.equal_digests[label] = digests
-        elif has_same_outline and all(map(operator.ne, digests, state.equal_digests.get(label, ()))):
+        elif has_same_outline and all(map(operator.ne, digests, state.equal_digests.get(label, ()), strict=False)):
             # Both have changed, as after replicated DDL, and each server rewrites its expressions in its own way.
             advice = f"Check that SHOW CREATE {item.kind} means the same on both."
             print_findings([Finding(f"the servers print an expression of {label} differently", advice, False)])

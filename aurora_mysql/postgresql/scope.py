@@ -4,15 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Generic, Self, TypeVar
+from typing import Self
 
 from aurora_mysql.postgresql.tree import Node
 
-_Value = TypeVar("_Value")
-
 
 @dataclass(frozen=True, eq=False, kw_only=True)
-class Scope(Generic[_Value]):
+class Scope[Value]:
     """A scope holds the names of one query level. Each executor's subclass adds the output that it is building.
 
     Attributes:
@@ -24,13 +22,13 @@ class Scope(Generic[_Value]):
 
     query: Node = field(default_factory=dict)
     parent: Self | None = None
-    columns: dict[tuple[int, int], Callable[[], _Value]] = field(default_factory=dict)
-    operands: Sequence[_Value] = ()
+    columns: dict[tuple[int, int], Callable[[], Value]] = field(default_factory=dict)
+    operands: Sequence[Value] = ()
 
     def get_ancestor(self, levels: int) -> Self:
         return self.parent.get_ancestor(levels - 1) if levels and self.parent else self
 
-    def with_operands(self, operands: Sequence[_Value]) -> Self:
+    def with_operands(self, operands: Sequence[Value]) -> Self:
         """Return a scope that shares everything else with this one."""
         return replace(self, operands=operands) if operands else self
 
@@ -39,10 +37,10 @@ class Scope(Generic[_Value]):
         entry: Node = self.query["rtable"][index - 1]
         return entry
 
-    def add_column(self, index: int, number: int, value: _Value) -> None:
+    def add_column(self, index: int, number: int, value: Value) -> None:
         self.columns[index, number] = lambda: value
 
-    def add_columns(self, index: int, values: Sequence[_Value]) -> None:
+    def add_columns(self, index: int, values: Sequence[Value]) -> None:
         for number, value in enumerate(values, 1):
             self.add_column(index, number, value)
 

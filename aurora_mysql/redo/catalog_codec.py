@@ -10,7 +10,7 @@ import dataclasses
 from collections.abc import Mapping
 from datetime import date, datetime, timedelta
 from decimal import Decimal
-from typing import Any, TypeVar
+from typing import Any
 
 import msgpack
 
@@ -59,8 +59,6 @@ _MISSING = object()
 #: The attribute in which a table caches its encoding.
 _ENCODED = "#encoded"
 
-_T = TypeVar("_T", model.Catalog, model.CatalogDelta)
-
 
 def _default_of(field: dataclasses.Field[object]) -> object:
     if field.default is not dataclasses.MISSING:
@@ -95,7 +93,7 @@ def decode_delta(data: bytes) -> model.CatalogDelta:
     return _decode(data, model.CatalogDelta)
 
 
-def _decode(data: bytes, kind: type[_T]) -> _T:
+def _decode[T: (model.Catalog, model.CatalogDelta)](data: bytes, kind: type[T]) -> T:
     if not data:
         raise CorruptRecordError("empty catalog record")
     if data[0] > FORMAT:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Generator, Sequence
 from pathlib import Path
-from typing import BinaryIO, TypeVar, cast
+from typing import BinaryIO, cast
 
 import msgpack
 import zstandard
@@ -21,8 +21,6 @@ from aurora_mysql.redo.record import TableChange
 from aurora_mysql.redo.spilled_changes import ChangeSpool, get_flags, read_packed
 from aurora_mysql.storage.copies.spilled_records import SpilledRecords
 from aurora_mysql.util.gil import yield_gil
-
-_T = TypeVar("_T")
 
 #: The records of a commit with more compressed redo are in a temporary file.
 MEMORY_BYTES = 16 << 20
@@ -196,7 +194,7 @@ def _parse(
     return time_us, changes
 
 
-def _read(step: Callable[[], _T]) -> Generator[None, None, _T]:
+def _read[T](step: Callable[[], T]) -> Generator[None, None, T]:
     while True:
         try:
             return step()

@@ -58,7 +58,7 @@ def diff_rows(old: Row, new: Row) -> RowDiff:
     """Return the values of `old` that differ from `new`."""
     diff: list[StorageValue] = []
     # A new row is derived from the old one, so unchanged values are the same objects.
-    for position in compress(count(), map(is_not, old, new)):
+    for position in compress(count(), map(is_not, old, new, strict=False)):
         before, after = old[position], new[position]
         if before != after or (before.__class__ is float and copysign(1, before) != copysign(1, after)):
             diff += (position, before)

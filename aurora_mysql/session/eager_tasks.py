@@ -16,7 +16,7 @@ class _Begun:
     def __init__(self, work: Coroutine[object, None, None], future: object) -> None:
         self._work, self._future = work, future
 
-    def __await__(self) -> Generator[object, None, None]:
+    def __await__(self) -> Generator[object]:
         work, waited = self._work, self._future
         while True:
             thrown: BaseException | None = None

@@ -79,7 +79,7 @@ def _find_boxes(first: Shape, second: Shape) -> tuple[Box, Box]:
         candidates.append((one, other))
     narrowest = [min(map(_width, boxes)) for boxes in zip(*candidates, strict=True)]
     for one, other in candidates:
-        if one and other and all(map(math.isclose, (_width(one), _width(other)), narrowest)):
+        if one and other and all(map(math.isclose, (_width(one), _width(other)), narrowest, strict=False)):
             return one, other
     raise SpatialError(ER.NOT_SUPPORTED_YET, "geographic bounding boxes that together circle the earth")
 

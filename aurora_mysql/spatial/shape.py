@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cached_property, lru_cache
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -19,7 +19,6 @@ from aurora_mysql.spatial.wkb import read_srid, read_stored, read_wkb, write_wkb
 if TYPE_CHECKING:
     from shapely.geometry.base import BaseGeometry
 
-_T = TypeVar("_T")
 
 #: The meridians at which the globe may be cut open, in order of preference.
 CUTS = (-180, 0, *range(-170, 180, 20))
@@ -97,7 +96,7 @@ def flatten(*shapes: Shape) -> Sequence[Shape]:
     raise geodesy.pole_error()
 
 
-def call_geos(operation: Callable[..., _T], *shapes: Shape, **options: object) -> _T:
+def call_geos[T](operation: Callable[..., T], *shapes: Shape, **options: object) -> T:
     """Apply a shapely function to planar shapes. Raises 3037 if GEOS rejects them."""
     try:
         with np.errstate(all="ignore"):

@@ -5,7 +5,6 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Callable
-from typing import TypeVar
 
 from aurora_mysql.spatial.geometry import (
     EMPTY,
@@ -20,7 +19,6 @@ from aurora_mysql.spatial.geometry import (
     make_polygon,
 )
 
-_T = TypeVar("_T")
 _NUMBER = r"[-+]?(?:\d++\.?\d*+|\.\d++)(?:[eE][-+]?\d++)?"
 _POSITION = re.compile(rf"\s*+({_NUMBER})(?:\s++|(?=[-+]))({_NUMBER})", re.ASCII)
 _TOKEN = re.compile(r"\s*+([A-Za-z]+|.|$)", re.ASCII | re.DOTALL)
@@ -55,7 +53,7 @@ class _Parser:
         if self._take() != token:
             raise invalid_data()
 
-    def _parse_list(self, parse_item: Callable[[], _T]) -> list[_T]:
+    def _parse_list[T](self, parse_item: Callable[[], T]) -> list[T]:
         self._expect("(")
         items = [parse_item()]
         while (token := self._take()) == ",":

@@ -6,15 +6,11 @@ import threading
 import time
 from collections.abc import Callable, Hashable, Mapping
 from functools import partial
-from typing import Generic, TypeVar
 
 from aurora_mysql.util.threads import NoThreadError, start_thread
 
-K = TypeVar("K", bound=Hashable)
-V = TypeVar("V")
 
-
-class BackgroundProbe(Generic[K, V]):
+class BackgroundProbe[K: Hashable, V]:
     """A thread-safe cache of probe results. Each key has at most one probe running, on its own thread.
 
     Args:

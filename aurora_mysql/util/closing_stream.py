@@ -3,9 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Awaitable, Callable
-from typing import TypeVar
-
-_T = TypeVar("_T")
 
 
 async def close(rows: object) -> None:
@@ -15,7 +12,7 @@ async def close(rows: object) -> None:
         await aclose()
 
 
-class ClosingStream(AsyncIterator[_T]):
+class ClosingStream[T](AsyncIterator[T]):
     """Yields `batches` and calls `release` exactly once: at the end, after an error, or on close.
 
     A generator would not do, because its ``finally`` block does not run if it is closed before the first batch.
@@ -23,11 +20,11 @@ class ClosingStream(AsyncIterator[_T]):
 
     __slots__ = ("_batches", "_is_open", "_release")
 
-    def __init__(self, batches: AsyncIterator[_T], release: Callable[[], Awaitable[None]]) -> None:
+    def __init__(self, batches: AsyncIterator[T], release: Callable[[], Awaitable[None]]) -> None:
         self._batches, self._release = batches, release
         self._is_open = True
 
-    async def __anext__(self) -> _T:
+    async def __anext__(self) -> T:
         try:
             return await anext(self._batches)
         except BaseException:  # includes StopAsyncIteration

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import TypeAlias
 
 #: What `json.loads` returns.
-JsonValue: TypeAlias = bool | int | float | str | list["JsonValue"] | dict[str, "JsonValue"] | None
-JsonObject: TypeAlias = dict[str, JsonValue]
+type JsonValue = bool | int | float | str | list["JsonValue"] | dict[str, "JsonValue"] | None
+type JsonObject = dict[str, JsonValue]
 
 #: What `json.dumps` takes. Unlike `JsonValue`, it accepts a `list[str]`, a tuple or a TypedDict.
-JsonInput: TypeAlias = bool | int | float | str | Sequence["JsonInput"] | Mapping[str, object] | None
+type JsonInput = bool | int | float | str | Sequence["JsonInput"] | Mapping[str, object] | None
 
 #: What `msgpack.unpackb` returns with its default options, for data without extensions.
-MsgpackValue: TypeAlias = bool | int | float | str | bytes | list["MsgpackValue"] | dict[str, "MsgpackValue"] | None
+type MsgpackValue = bool | int | float | str | bytes | list["MsgpackValue"] | dict[str, "MsgpackValue"] | None

@@ -4,22 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sized
 from functools import lru_cache, wraps
-from typing import Any, TypeVar, cast
-
-_Function = TypeVar("_Function", bound=Callable[..., Any])
-_Key = TypeVar("_Key")
-_Value = TypeVar("_Value")
+from typing import Any, cast
 
 
-def bounded_cache(
+def bounded_cache[Function: Callable[..., Any]](
     *, calls: int, items: int, count_items: Callable[[Any], int] = lambda _: 0
-) -> Callable[[_Function], _Function]:
+) -> Callable[[Function], Function]:
     """Return an `lru_cache` of `calls` entries that is cleared when its arguments' total length exceeds `items`.
 
     `count_items` returns what a result adds to that total, if it may be much larger than its arguments.
     """
 
-    def decorate(function: _Function) -> _Function:
+    def decorate(function: Function) -> Function:
         total = 0
 
         @lru_cache(calls)
@@ -34,19 +30,19 @@ def bounded_cache(
                 total = size
             return result
 
-        return cast("_Function", call)
+        return cast("Function", call)
 
     return decorate
 
 
-def identity_cache(*, entries: int) -> Callable[[Callable[[_Key], _Value]], Callable[[_Key], _Value]]:
+def identity_cache[Key, Value](*, entries: int) -> Callable[[Callable[[Key], Value]], Callable[[Key], Value]]:
     """Return a cache for a function of one immutable object that is expensive to hash. It is cleared when full."""
 
-    def decorate(function: Callable[[_Key], _Value]) -> Callable[[_Key], _Value]:
-        results: dict[int, tuple[_Key, _Value]] = {}  # Keeping the object prevents the reuse of its id.
+    def decorate(function: Callable[[Key], Value]) -> Callable[[Key], Value]:
+        results: dict[int, tuple[Key, Value]] = {}  # Keeping the object prevents the reuse of its id.
 
         @wraps(function)
-        def call(key: _Key) -> _Value:
+        def call(key: Key) -> Value:
             entry = results.get(id(key))
             if entry is None:
                 if len(results) >= entries:
@@ -59,13 +55,13 @@ def identity_cache(*, entries: int) -> Callable[[Callable[[_Key], _Value]], Call
     return decorate
 
 
-def attribute_cache(function: Callable[[_Key], _Value]) -> Callable[[_Key], _Value]:
+def attribute_cache[Key, Value](function: Callable[[Key], Value]) -> Callable[[Key], Value]:
     """Cache a function of one immutable object in that object, as `cached_property` does for a method."""
     name = f"{function.__module__}.{function.__qualname__}"
 
     @wraps(function)
-    def call(key: _Key) -> _Value:
-        results: dict[str, _Value] = key.__dict__
+    def call(key: Key) -> Value:
+        results: dict[str, Value] = key.__dict__
         if name not in results:
             results[name] = function(key)
         return results[name]

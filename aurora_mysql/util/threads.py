@@ -8,9 +8,7 @@ import threading
 from collections.abc import AsyncIterator, Callable, Iterator
 from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from functools import partial
-from typing import ClassVar, Protocol, TypeVar
-
-_T = TypeVar("_T")
+from typing import ClassVar, Protocol
 
 log = logging.getLogger(__name__)
 
@@ -30,14 +28,14 @@ def start_thread(work: Callable[[], object], name: str) -> threading.Thread:
     return thread
 
 
-async def create_on_thread(executor: Executor, create: Callable[[], _T], close: Callable[[_T], None]) -> _T:
+async def create_on_thread[T](executor: Executor, create: Callable[[], T], close: Callable[[T], None]) -> T:
     """Return the result of `create`, which runs on `executor`. If the caller is cancelled, `close` gets that result."""
     future = asyncio.get_running_loop().run_in_executor(executor, create)
     try:
         return await asyncio.shield(future)
     except asyncio.CancelledError:
 
-        def close_unused(done: asyncio.Future[_T]) -> None:
+        def close_unused(done: asyncio.Future[T]) -> None:
             if not done.cancelled() and done.exception() is None:
                 executor.submit(close, done.result())
 
@@ -45,7 +43,7 @@ async def create_on_thread(executor: Executor, create: Callable[[], _T], close: 
         raise
 
 
-async def read_ahead(items: Iterator[_T]) -> AsyncIterator[_T]:
+async def read_ahead[T](items: Iterator[T]) -> AsyncIterator[T]:
     """Yield `items`, of which none is None. A worker thread computes the next one while the caller uses the last."""
     start_next = partial(asyncio.get_running_loop().run_in_executor, None, partial(next, items, None))
     future = start_next()
@@ -58,7 +56,7 @@ async def read_ahead(items: Iterator[_T]) -> AsyncIterator[_T]:
 
 
 class JobWrapper(Protocol):
-    def __call__(self, job: Callable[[], _T], /) -> Callable[[], _T]: ...
+    def __call__[T](self, job: Callable[[], T], /) -> Callable[[], T]: ...
 
 
 class ThreadPool(ThreadPoolExecutor):
@@ -85,7 +83,7 @@ class ThreadPool(ThreadPoolExecutor):
         finally:
             release.set()
 
-    def submit(self, fn: Callable[..., _T], /, *args: object, **kwargs: object) -> Future[_T]:
+    def submit[T](self, fn: Callable[..., T], /, *args: object, **kwargs: object) -> Future[T]:
         job, wrap = partial(fn, *args, **kwargs), ThreadPool.wrap_job
         return super().submit(job if wrap is None else wrap(job))
 

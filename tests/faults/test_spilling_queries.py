@@ -57,7 +57,7 @@ def test_queries_that_spill_on_two_instances_fail_alone(disk: Path, is_encrypted
         pids, inserted, least_free_bytes = cluster.pids(), 0, 500 * MIB
         (disk / "other").write_bytes(bytes(100 * MIB))  # the disk has less room than at the start
         for statements in ((DISTINCT, SORT), (SORT, DISTINCT)):
-            queries = list(map(pool.submit, [cluster.query] * 2, statements, ("cluster", "reader")))
+            queries = list(map(pool.submit, [cluster.query] * 2, statements, ("cluster", "reader"), strict=False))
 
             def write_and_check_end(queries=queries) -> bool:
                 nonlocal inserted, least_free_bytes

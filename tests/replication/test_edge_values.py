@@ -75,7 +75,7 @@ class Link:
     def assert_equal(self, samples, table):
         """Compare the rows that have samples, and count the others."""
         wait_until_applied(self.source, self.replica)
-        columns = ", ".join(map(build_exact_expression, samples.columns, samples.literals))
+        columns = ", ".join(map(build_exact_expression, samples.columns, samples.literals, strict=False))
         results, counts = [], []
         for server in (self.source, self.replica):
             with server.connect(database=self.database, conv=encoders | {FIELD_TYPE.DOUBLE: float}) as connection:

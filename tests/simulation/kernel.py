@@ -12,14 +12,11 @@ from collections import deque
 from collections.abc import Callable, Iterable
 from random import Random
 from types import TracebackType
-from typing import Any, TypeVar
+from typing import Any
 
 import greenlet
 
 from aurora_mysql.storage.io.runtime import ResultCollector
-
-T = TypeVar("T")
-R = TypeVar("R")
 
 
 class ProcessDied(BaseException):
@@ -308,7 +305,9 @@ class SimRuntime:
     def spawn(self, work: Callable[[], None], name: str) -> SimWorker:
         return SimWorker(self._kernel, self._kernel.spawn(self._process, work))
 
-    def run_all(self, work: Callable[[T], R | None], items: Iterable[T], enough: int, grace_s: float) -> list[R | None]:
+    def run_all[T, R](
+        self, work: Callable[[T], R | None], items: Iterable[T], enough: int, grace_s: float
+    ) -> list[R | None]:
         gathering: ResultCollector[R] = ResultCollector(enough)
         waiters: deque[Actor] = deque()
 

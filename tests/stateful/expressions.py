@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import random
 from collections.abc import Sequence
-from typing import TypeVar
 
 from tests.stateful.schema import Column, Schema, Table
 from tests.stateful.values import (
@@ -25,8 +24,6 @@ LARGE_TABLE = "large"
 JOINED_COLUMN_PREFIX = "y"
 #: A view's column that calls a function has this prefix. All its rows have the same value.
 FUNCTION_COLUMN_PREFIX = "Value"
-
-T = TypeVar("T")
 
 
 def has_function_column(table: Table) -> bool:
@@ -58,13 +55,13 @@ class Expressions:
     def chance(self, probability: float) -> bool:
         return self.random.random() < probability
 
-    def pick(self, options: Sequence[T]) -> T:
+    def pick[T](self, options: Sequence[T]) -> T:
         return self.random.choice(options)
 
-    def pick_some(self, options: Sequence[T], max_count: int) -> list[T]:
+    def pick_some[T](self, options: Sequence[T], max_count: int) -> list[T]:
         return self.random.sample(options, self.random.randint(1, min(max_count, len(options))))
 
-    def pick_weighted(self, weights: dict[T, float]) -> T:
+    def pick_weighted[T](self, weights: dict[T, float]) -> T:
         return self.random.choices(list(weights), list(weights.values()))[0]
 
     @property

@@ -85,7 +85,7 @@ class PreparedStatements:
         if not literals:
             return observe(self._connection, f"EXECUTE {self._names[text]}")
         variables = [f"@p{number}" for number in range(len(literals))]
-        answer = observe(self._connection, "SET " + ", ".join(map("{} = {}".format, variables, literals)))
+        answer = observe(self._connection, "SET " + ", ".join(map("{} = {}".format, variables, literals, strict=False)))
         if answer.error:
             return answer
         return observe(self._connection, f"EXECUTE {self._names[text]} USING {', '.join(variables)}")

@@ -360,7 +360,7 @@ def _list_headings(answer: Observation) -> list[str]:
 def _describe(ours: object, theirs: object) -> str:
     """Return both values. Of long lists, return only the first few items from where they differ."""
     if isinstance(ours, list) and isinstance(theirs, list) and max(len(ours), len(theirs)) > _MAX_SHOWN_ROWS:
-        start = sum(1 for _ in takewhile(bool, map(operator.eq, ours, theirs)))
+        start = sum(1 for _ in takewhile(bool, map(operator.eq, ours, theirs, strict=False)))
         one, other = (f"{len(rows)} rows with {rows[start : start + _MAX_SHOWN_ROWS]}" for rows in (ours, theirs))
         return f"{one}, reference {other}"
     return f"{ours}, reference {theirs}"

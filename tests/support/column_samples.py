@@ -39,7 +39,7 @@ class Samples:
 
     def build_update(self, table: str, number: int) -> str:
         """Return a statement that gives a row the values that the next one started with."""
-        assignments = map("{} = {}".format, self.columns, self.build_row(number + 1))
+        assignments = map("{} = {}".format, self.columns, self.build_row(number + 1), strict=False)
         return f"UPDATE {table} SET {', '.join(assignments)} WHERE id = {number}"
 
 

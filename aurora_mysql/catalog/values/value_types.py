@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import datetime as dt
 from decimal import Decimal
-from typing import TypeAlias
 
 from aurora_mysql.catalog.values.zero_date import ZeroDate
 
 #: A value as a column stores it. A datetime has no time zone, and is in UTC for a TIMESTAMP.
-StorageValue: TypeAlias = int | float | Decimal | str | bytes | dt.date | dt.datetime | dt.timedelta | ZeroDate | None
+type StorageValue = int | float | Decimal | str | bytes | dt.date | dt.datetime | dt.timedelta | ZeroDate | None
 
 #: A parsed document of SQL's JSON type, or a value in it. Dates, times and bytes are `TaggedString` objects.
-JsonNode: TypeAlias = bool | int | float | Decimal | str | list["JsonNode"] | dict[str, "JsonNode"] | None
+type JsonNode = bool | int | float | Decimal | str | list["JsonNode"] | dict[str, "JsonNode"] | None

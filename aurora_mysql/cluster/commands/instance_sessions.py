@@ -20,7 +20,7 @@ import pymysql
 from aurora_mysql.cluster.fleet.tunnels import TunnelHeader, encode_line
 from aurora_mysql.cluster.process.instance_report import InstanceReport
 from aurora_mysql.cluster.process.instance_rpc import InstanceRpc
-from aurora_mysql.cluster.process.methods import R, Request
+from aurora_mysql.cluster.process.methods import Request
 from aurora_mysql.cluster.process.rpc import ControlClient, ControlError
 from aurora_mysql.cluster.process.status import try_call_process
 from aurora_mysql.cluster.process.status_document import StatusDocument
@@ -145,7 +145,7 @@ def _delay_pause(directory: DataDir, duration_s: float) -> None:
     asyncio.run(try_call_process(directory, "supervisor", request, _RESUME_TIMEOUT_S))
 
 
-def _call(directory: DataDir, process: str, request: Request[R]) -> R:
+def _call[R](directory: DataDir, process: str, request: Request[R]) -> R:
     async def call() -> R:
         if not (port := directory.find_control_port(process)):
             raise ControlError("it is not running")
@@ -180,7 +180,7 @@ class InstanceSession:
         with self._convert_errors():
             self._connection.query(sql)
 
-    def stream_rows(self, sql: str) -> Generator[Row, None, None]:
+    def stream_rows(self, sql: str) -> Generator[Row]:
         with self._convert_errors(), self._connection.cursor(pymysql.cursors.SSCursor) as cursor:
             cursor.execute(sql)
             yield from cursor

@@ -8,7 +8,6 @@ import json
 import sys
 from collections.abc import Awaitable, Callable
 from pathlib import Path
-from typing import TypeVar
 
 from aurora_mysql.cluster.commands.key_text import format_rotation, format_row, list_rows
 from aurora_mysql.cluster.commands.subcommands import RunCommand, add_action
@@ -27,7 +26,6 @@ from aurora_mysql.network.node_directory import NodeDirectory
 
 LoadConfig = Callable[[argparse.Namespace], ClusterConfig]
 AddCommand = Callable[..., argparse.ArgumentParser]
-T = TypeVar("T")
 
 
 class KeyCommands:
@@ -124,7 +122,7 @@ class _Selection:
         # The supervisors have other working directories.
         self.moved_key = config.encryption_key and open_provider(config.encryption_key).name
 
-    def run(self, work: Callable[[Machines], Awaitable[T]]) -> T:
+    def run[T](self, work: Callable[[Machines], Awaitable[T]]) -> T:
         async def connect_and_work() -> T:
             async with connect_machines(self._home, self._config, is_local=self._is_local) as machines:
                 return await work(machines)

@@ -162,5 +162,5 @@ def format_plan(plan: PlanDocument) -> str:
     rows: Sequence[Sequence[object]] = [plan["columns"], *plan["rows"]]
     cells = [["NULL" if value is None else escape_line(str(value)) for value in row] for row in rows]
     widths = [max(map(len, column)) for column in zip(*cells, strict=True)]
-    lines = ("  ".join(map(str.ljust, row, widths)).rstrip() for row in cells)
+    lines = ("  ".join(map(str.ljust, row, widths, strict=False)).rstrip() for row in cells)
     return "\n".join(("", "Its plan now", *(f"  {line}" for line in lines)))

@@ -45,7 +45,7 @@ def _format_table(rows: Sequence[Mapping[str, str]]) -> list[str]:
     headers = [header for header in (rows[0] if rows else ()) if any(row[header] for row in rows)]
     cells = [headers, *([row[header] or "-" for header in headers] for row in rows)]
     widths = [max(map(len, column)) for column in zip(*cells, strict=True)]
-    return ["  ".join(map(str.ljust, line, widths)).rstrip() for line in cells]
+    return ["  ".join(map(str.ljust, line, widths, strict=False)).rstrip() for line in cells]
 
 
 def _format_ms(value_ms: float | None) -> str:

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Protocol
 
-from aurora_mysql.cluster.process.methods import R, Request
+from aurora_mysql.cluster.process.methods import Request
 from aurora_mysql.cluster.state.config_values import parse_amount
 
 CONFIG_HELP = "configuration file (default: conf/cluster.toml, if present)"
@@ -21,7 +21,7 @@ RunCommand = Callable[[argparse.Namespace], int]
 class CallSupervisor(Protocol):
     """Sends a request to the supervisor of the cluster that `options` name. Raises ControlError."""
 
-    def __call__(self, options: argparse.Namespace, request: Request[R], /, *, timeout_s: float = ...) -> R: ...
+    def __call__[R](self, options: argparse.Namespace, request: Request[R], /, *, timeout_s: float = ...) -> R: ...
 
 
 def add_action(

@@ -18,7 +18,7 @@ from aurora_mysql.cluster.commands.coverage import select_clusters
 from aurora_mysql.cluster.commands.subcommands import CallSupervisor, format_command
 from aurora_mysql.cluster.commands.versions import check_reported_machines
 from aurora_mysql.cluster.fleet.sidecars import STORAGE
-from aurora_mysql.cluster.process.methods import R, Request
+from aurora_mysql.cluster.process.methods import Request
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.process.status_document import StatusDocument
 from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
@@ -199,7 +199,7 @@ class _ClusterUpgrade:
                     message = "the new supervisor did not start (see its log); running instances are still serving"
                     raise ControlError(f"{message}: {error}") from None
 
-    def _call(self, request: Request[R], timeout_s: float = _REQUEST_TIMEOUT_S) -> R:
+    def _call[R](self, request: Request[R], timeout_s: float = _REQUEST_TIMEOUT_S) -> R:
         options = self.options
         if not (self.cluster.is_home or self.is_selected):
             # The manager writes this cluster's configuration file.

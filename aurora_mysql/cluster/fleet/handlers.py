@@ -23,7 +23,7 @@ from aurora_mysql.cluster.fleet.term_store import EtcdUnavailableError
 from aurora_mysql.cluster.members.group import InstanceGroup, request_checkpoint
 from aurora_mysql.cluster.members.instance_handle import InstanceHandle
 from aurora_mysql.cluster.process.instance_rpc import CheckpointResult, InstanceRpc, WriterRpc
-from aurora_mysql.cluster.process.methods import R, Request, list_methods
+from aurora_mysql.cluster.process.methods import Request, list_methods
 from aurora_mysql.cluster.process.rpc import ControlError, Handlers
 from aurora_mysql.cluster.process.status_document import (
     InstanceStatus,
@@ -92,7 +92,7 @@ class FleetRequests:
         """Return False if the request is for the handlers that a single machine has too."""
         return request.op in self._handlers or self._should_forward(request)
 
-    async def handle(self, request: Request[R]) -> R:
+    async def handle[R](self, request: Request[R]) -> R:
         """Serve a request for which :meth:`serves` has just returned True."""
         if request.is_for(PeerRpc.join):
             self._check_join_token(request.args["request"])
@@ -158,7 +158,7 @@ class FleetRequests:
     def _should_forward(self, request: Request[object]) -> bool:
         return request.is_for(*_WRITER_METHODS) and self._group.writer() is None
 
-    async def _forward_to_writer(self, request: Request[R]) -> R:
+    async def _forward_to_writer[R](self, request: Request[R]) -> R:
         writer = self._fleet.writer
         peer = None if writer is None else self._fleet.peers.get(writer.machine)
         if peer is None:

@@ -12,7 +12,7 @@ from aurora_mysql.cluster.fleet.fleet_rpc import PeerRpc
 from aurora_mysql.cluster.fleet.report_feed import MAX_HOLD_S
 from aurora_mysql.cluster.fleet.reports import Progress, Report, ReportDocument
 from aurora_mysql.cluster.fleet.tunnels import RefusedError, open_tunnel
-from aurora_mysql.cluster.process.methods import R, Request
+from aurora_mysql.cluster.process.methods import Request
 from aurora_mysql.cluster.process.rpc import ControlClient, ControlError
 from aurora_mysql.cluster.state.process_versions import PREVIOUS_RELEASE, is_too_old
 from aurora_mysql.network.addresses import listen_address
@@ -71,7 +71,7 @@ class Peer:
         """The newest report, or None if it is older than the timeout."""
         return self.last_report if time.monotonic() - self._last_seen_s < self._silence_s else None
 
-    async def call(self, request: Request[R], timeout_s: float = 10.0) -> R:
+    async def call[R](self, request: Request[R], timeout_s: float = 10.0) -> R:
         """Send a request. Raises ControlError, without waiting for `timeout_s` if the peer becomes unreachable."""
         if self._control is None:
             raise ControlError(f"{self._machine.name} does not answer: {self.error}")

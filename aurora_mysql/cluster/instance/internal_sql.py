@@ -98,7 +98,7 @@ async def _collect_rows(result: ResultSet, max_rows: int) -> tuple[list[list[Sql
     return rows, False
 
 
-async def _iterate_batches(result: ResultSet) -> AsyncGenerator[Sequence[Sequence[Value]], None]:
+async def _iterate_batches(result: ResultSet) -> AsyncGenerator[Sequence[Sequence[Value]]]:
     if isinstance(result.rows, Sequence):
         yield result.rows
         return

@@ -10,7 +10,7 @@ from functools import partial
 from aurora_mysql import __version__
 from aurora_mysql.cluster.fleet.tunnels import open_tunnel
 from aurora_mysql.cluster.keys.machine import MachineKeys
-from aurora_mysql.cluster.process.methods import R, Request, Send
+from aurora_mysql.cluster.process.methods import Request, Send
 from aurora_mysql.cluster.process.rpc import ControlClient, ControlError, Handlers
 from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
 from aurora_mysql.cluster.state.config import ClusterConfig
@@ -42,25 +42,25 @@ class Machines:
     def others(self) -> list[str]:
         return [name for name in self._senders if name != self.own]
 
-    async def ask_own(self, request: Request[R]) -> R:
+    async def ask_own[R](self, request: Request[R]) -> R:
         """Return this machine's answer. Raises AuroraError."""
         return await self._senders[self.own](request)
 
-    async def ask_others(self, request: Request[R]) -> dict[str, R]:
+    async def ask_others[R](self, request: Request[R]) -> dict[str, R]:
         answers = await asyncio.gather(*(self._try_ask(name, request) for name in self.others))
         return {name: answer for found in answers for name, answer in found.items()}
 
-    async def ask_all(self, request: Request[R]) -> dict[str, R]:
+    async def ask_all[R](self, request: Request[R]) -> dict[str, R]:
         own, others = await asyncio.gather(self.ask_own(request), self.ask_others(request))
         return {self.own: own, **others}
 
-    async def ask_in_turn(self, request: Request[R]) -> dict[str, R]:
+    async def ask_in_turn[R](self, request: Request[R]) -> dict[str, R]:
         answers = {self.own: await self.ask_own(request)}
         for name in self.others:
             answers |= await self._try_ask(name, request)
         return answers
 
-    async def _try_ask(self, name: str, request: Request[R]) -> dict[str, R]:
+    async def _try_ask[R](self, name: str, request: Request[R]) -> dict[str, R]:
         try:
             return {name: await self._senders[name](request)}
         except AuroraError as error:

@@ -11,7 +11,6 @@ import secrets
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
-from typing import ParamSpec, TypeVar
 
 from aurora_mysql.cluster.keys import plan
 from aurora_mysql.cluster.keys.inspector import Inspector
@@ -46,8 +45,6 @@ from aurora_mysql.util.threads import ThreadPool
 
 log = logging.getLogger(__name__)
 
-P = ParamSpec("P")
-T = TypeVar("T")
 
 _SAMPLE_CONTEXT, _SAMPLE_BYTES = "sample", 32
 #: A bucket that hangs delays the others by no more than its own timeout.
@@ -69,7 +66,7 @@ class MachineKeys:
             KeysRpc.rotate_keys.bind(self._in_thread(self.rotate_keys)),
         )
 
-    def _in_thread(self, work: Callable[P, T]) -> Callable[P, Awaitable[T]]:
+    def _in_thread[**P, T](self, work: Callable[P, T]) -> Callable[P, Awaitable[T]]:
         """Keep a bucket or a key service that hangs away from the threads that a failover needs."""
 
         async def run(*args: P.args, **kwargs: P.kwargs) -> T:
@@ -289,7 +286,7 @@ def _upload_recovery_file(place: BucketPlace) -> None:
             RecoveryUploader(directory, unlock_cluster(directory, state)).upload(bucket)
 
 
-def _run_for_each(
+def _run_for_each[T](
     buckets: Sequence[BucketPlace], work: Callable[[BucketPlace], T]
 ) -> list[tuple[BucketPlace, Future[T]]]:
     with ThreadPoolExecutor(_PARALLEL_BUCKETS, "keys-bucket") as threads:

@@ -10,16 +10,12 @@ from __future__ import annotations
 import inspect
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Concatenate, Generic, NamedTuple, Never, ParamSpec, Protocol, TypeVar
-
-P = ParamSpec("P")
-R = TypeVar("R")
-R_co = TypeVar("R_co", covariant=True)
+from typing import Any, Concatenate, NamedTuple, Never, Protocol
 
 
 @dataclass(frozen=True, slots=True)
-class Request(Generic[R_co]):
-    """One call of a method, whose result has the type `R_co`."""
+class Request[R]:
+    """One call of a method, whose result has the type `R`."""
 
     op: str
     args: Mapping[str, object] = field(default_factory=dict)
@@ -38,7 +34,7 @@ class NamedMethod(Protocol):
 class Send(Protocol):
     """A function that has a request served, and returns its result."""
 
-    def __call__(self, request: Request[R], /) -> Awaitable[R]: ...
+    def __call__[R](self, request: Request[R], /) -> Awaitable[R]: ...
 
 
 class Binding(NamedTuple):
@@ -48,7 +44,7 @@ class Binding(NamedTuple):
     serve: Callable[[Mapping[str, object]], Awaitable[Any]]
 
 
-class Method(Generic[P, R]):
+class Method[**P, R]:
     """A declared method, with the parameters `P` and the result `R`."""
 
     def __init__(self, declaration: Callable[Concatenate[Never, P], R], *, is_strict: bool) -> None:
@@ -72,12 +68,12 @@ class Method(Generic[P, R]):
         return Binding(self.name, lambda args: handler(Request(self.name, args)))
 
 
-def method(declaration: Callable[Concatenate[Never, P], R]) -> Method[P, R]:
+def method[**P, R](declaration: Callable[Concatenate[Never, P], R]) -> Method[P, R]:
     """Declare a method that ignores the arguments that a later release has added."""
     return Method(declaration, is_strict=False)
 
 
-def strict_method(declaration: Callable[Concatenate[Never, P], R]) -> Method[P, R]:
+def strict_method[**P, R](declaration: Callable[Concatenate[Never, P], R]) -> Method[P, R]:
     """Declare a method that fails if it gets an unknown argument, which may have been meant to restrict it."""
     return Method(declaration, is_strict=True)
 

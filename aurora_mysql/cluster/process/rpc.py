@@ -16,7 +16,7 @@ import socket
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, NotRequired, TypedDict
 
-from aurora_mysql.cluster.process.methods import Binding, R, Request
+from aurora_mysql.cluster.process.methods import Binding, Request
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.util.tcp_server import MAX_LINE_BYTES, ConnectionServer
 
@@ -49,7 +49,7 @@ class Handlers:
     def __contains__(self, op: str) -> bool:
         return op in self._serve
 
-    async def handle(self, request: Request[R]) -> R:
+    async def handle[R](self, request: Request[R]) -> R:
         """Run the request's handler. Raises ControlError if there is none."""
         if request.op not in self._serve:
             raise ControlError(f"unknown request {request.op!r}")
@@ -139,7 +139,7 @@ class ControlClient:
         """Return when the connection has ended, or after the timeout."""
         await asyncio.wait([self._listening], timeout=timeout_s)
 
-    async def call(self, request: Request[R], /, *, timeout_s: float = 10.0) -> R:
+    async def call[R](self, request: Request[R], /, *, timeout_s: float = 10.0) -> R:
         """Run `request` on the peer and return its result.
 
         Raises:

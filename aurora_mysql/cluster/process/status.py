@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 from aurora_mysql.cluster.process.instance_report import InstanceReport
 from aurora_mysql.cluster.process.instance_rpc import InstanceRpc
-from aurora_mysql.cluster.process.methods import R, Request
+from aurora_mysql.cluster.process.methods import Request
 from aurora_mysql.cluster.process.rpc import ControlClient, ControlError
 from aurora_mysql.cluster.process.status_document import Endpoints, InstanceStatus, ProcessStatus, StatusDocument
 from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
@@ -85,7 +85,7 @@ def _instance_status(name: str, is_running: bool, report: InstanceReport | None)
     }
 
 
-async def try_call_process(
+async def try_call_process[R](
     directory: DataDir, name: str, request: Request[R], timeout_s: float = _TIMEOUT_S
 ) -> R | None:
     """Send a request to the process `name`. Return None if that fails."""

@@ -7,7 +7,6 @@ import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
 
 from aurora_mysql.backup.history import RestorePoint, find_in_bucket
 from aurora_mysql.backup.placement import TargetError
@@ -27,8 +26,6 @@ from aurora_mysql.util.lsn import FIRST_LSN, ZERO_LSN
 
 #: A read starts this many times before it gives up on a source that keeps deleting its checkpoint.
 _MAX_ATTEMPTS = 3
-
-_T = TypeVar("_T")
 
 
 class DeletedMeanwhileError(StorageError):
@@ -114,7 +111,7 @@ class BucketSource:
             raise StorageError(f"there is no snapshot {text!r}; the bucket has {', '.join(snapshots) or 'none'}")
         return snapshots[name]
 
-    def read(self, snapshot_name: str | None, target: Target, work: Callable[[OpenState], _T]) -> _T:
+    def read[T](self, snapshot_name: str | None, target: Target, work: Callable[[OpenState], T]) -> T:
         """Run `work` on the snapshot that :meth:`find_snapshot` has named, or else on the state at `target`.
 
         Nothing is pinned, since the caller may only be allowed to read. If a running source deletes the checkpoint
@@ -153,7 +150,7 @@ class BucketSource:
         empty = {to_manifest_name(ZERO_LSN)} if first is not None and first.first_lsn == FIRST_LSN else set()
         return self.store.manifests.list_all(CHECKPOINTS) | empty
 
-    def _read_snapshot(self, name: str, work: Callable[[OpenState], _T]) -> _T:
+    def _read_snapshot[T](self, name: str, work: Callable[[OpenState], T]) -> T:
         try:
             return work(self._open(name, None))
         except StorageError as error:

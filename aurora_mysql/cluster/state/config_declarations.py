@@ -6,7 +6,7 @@ import dataclasses
 import enum
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TypedDict, TypeVar, Unpack
+from typing import TypedDict, Unpack
 
 from aurora_mysql.cluster.state.config_values import (
     Value,
@@ -18,8 +18,6 @@ from aurora_mysql.cluster.state.config_values import (
     unit_of,
 )
 from aurora_mysql.errors import ConfigError
-
-T = TypeVar("T")
 
 
 class Kind(enum.Enum):
@@ -83,7 +81,7 @@ class Section:
     is_restored: bool = True
     takes_parameter_forms: bool = False
 
-    def add(self, default: T, **options: Unpack[Options]) -> T:
+    def add[T](self, default: T, **options: Unpack[Options]) -> T:
         """Return the dataclass field for a setting of this section. The type of `default` selects the parser."""
         is_shown = not (options.get("is_secret") or "redact" in options)
         return dataclasses.field(default=default, repr=is_shown, metadata={"section": self, "options": options})

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import json
 from collections.abc import Callable, Mapping
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.sealed_files import is_sealed, read_sealed, write_sealed
@@ -16,10 +16,8 @@ from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.util.durable_files import sync_directory
 
-T = TypeVar("T")
 
-
-class SettingsName(str, Generic[T]):
+class SettingsName[T](str):
     """This is the name of one file, which also tells the type checker that the file's content is a `T`."""
 
 
@@ -32,7 +30,7 @@ class ManagedSettings:
         self._applied: dict[str, Any] = {}
         self._lock = asyncio.Lock()
 
-    def read(self, name: SettingsName[T]) -> T | None:
+    def read[T](self, name: SettingsName[T]) -> T | None:
         """Return one file's content, or None if there is no such file. Raises ConfigError if it is damaged."""
         settings: T | None = self._read_file(name)
         return settings
@@ -57,7 +55,7 @@ class ManagedSettings:
         except (ConfigError, OSError, ValueError):  # writing repairs the file, or reports the error
             return False
 
-    def watch(self, name: SettingsName[T], apply: Callable[[T | None], None]) -> None:
+    def watch[T](self, name: SettingsName[T], apply: Callable[[T | None], None]) -> None:
         """Call `apply` with the file's content now, and whenever :meth:`reload` finds a change."""
         if name not in self._applied:
             self._applied[name] = self.read(name)

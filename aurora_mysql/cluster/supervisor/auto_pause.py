@@ -12,7 +12,7 @@ from collections.abc import Callable
 
 from aurora_mysql.cluster.process.instance_rpc import PauseRpc, SettingsRpc
 from aurora_mysql.cluster.process.measurement import Measurement
-from aurora_mysql.cluster.process.methods import R, Request, Send
+from aurora_mysql.cluster.process.methods import Request, Send
 from aurora_mysql.cluster.process.paused_state import OpenListener, PausedState, compute_settings_digest
 from aurora_mysql.cluster.process.rpc import ControlError, Handlers
 from aurora_mysql.cluster.process.status import try_call_process
@@ -81,7 +81,7 @@ class AutoPause:
         self._status["reasons"] = self._manager_reasons = [] if settings is None else list(settings["reasons"])
         self._status["is_overdue"], self._timer.active_s = False, time.monotonic()
 
-    async def handle(self, request: Request[R]) -> R:
+    async def handle[R](self, request: Request[R]) -> R:
         """Serve a control request. One that needs the instances waits until they run."""
         if request.op in self._status_handlers:
             return await self._status_handlers.handle(request)

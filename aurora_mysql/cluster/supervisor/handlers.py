@@ -14,7 +14,7 @@ from aurora_mysql.cluster.fleet.join import NodeOptions, bootstrap_first_node
 from aurora_mysql.cluster.keys.machine import MachineKeys
 from aurora_mysql.cluster.process.instance_rpc import InstanceRpc, SettingsRpc, WriterRpc
 from aurora_mysql.cluster.process.measurement import Measurement
-from aurora_mysql.cluster.process.methods import R, Request, list_methods
+from aurora_mysql.cluster.process.methods import Request, list_methods
 from aurora_mysql.cluster.process.rpc import ControlError, Handlers
 from aurora_mysql.cluster.process.status import list_endpoints
 from aurora_mysql.cluster.process.status_document import RouterStatus, StatusDocument, VolumeDocument
@@ -86,7 +86,7 @@ class Requests:
             request.op in self._handlers or request.op in self._instances.handlers or request.is_for(*_WRITER_METHODS)
         )
 
-    async def handle(self, request: Request[R]) -> R:
+    async def handle[R](self, request: Request[R]) -> R:
         fleet = self._supervisor.fleet
         if fleet is not None and fleet.requests.serves(request):
             return await fleet.requests.handle(request)
@@ -107,7 +107,7 @@ class Requests:
                 )
             raise ControlError(f"unknown request {request.op!r}")
 
-    async def _pass_to_writer(self, request: Request[R]) -> R:
+    async def _pass_to_writer[R](self, request: Request[R]) -> R:
         """Have the local writer serve a request. This doesn't take the lock, so that it can't delay a failover."""
         group, fleet, writer = self._group, self._supervisor.fleet, self._group.writer()
         if writer is None or writer.control is None:

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from aurora_mysql.cluster.members.instance_handle import InstanceHandle
 from aurora_mysql.cluster.process.instance_report import InstanceReport
 from aurora_mysql.cluster.process.instance_rpc import InstanceRpc, SqlResult
-from aurora_mysql.cluster.process.methods import R, Request
+from aurora_mysql.cluster.process.methods import Request
 from aurora_mysql.cluster.process.rpc import ControlError, Handlers
 from aurora_mysql.cluster.process.supervisor_rpc import InstanceAddress, InstanceResult, SupervisorRpc
 from aurora_mysql.cluster.state.config import MAX_READERS, InstanceSpec
@@ -52,7 +52,7 @@ class InstanceRequests:
             SupervisorRpc.run_sql.bind_request(self._run_sql),
         )
 
-    async def handle(self, request: Request[R]) -> R:
+    async def handle[R](self, request: Request[R]) -> R:
         """Run one of :attr:`handlers`, on the machine that has the instance."""
         if len(json.dumps(request.args)) > MAX_LINE_BYTES // 2:  # a longer line would break a shared control connection
             raise ControlError(f"the request is longer than {MAX_LINE_BYTES // 2} bytes")

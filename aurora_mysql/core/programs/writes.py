@@ -155,7 +155,7 @@ class Definition(TypedDict):
 
 class Alternatives(NamedTuple):
     selector: int
-    options: Sequence["Assignment"]
+    options: Sequence[Assignment]
 
 
 class _GivenSource(TypedDict, total=False):

@@ -10,13 +10,11 @@ import asyncio
 from collections.abc import Callable
 from concurrent.futures import Executor
 from functools import partial
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 import duckdb
 
 from aurora_mysql.errors import ER, mysql_error
-
-_T = TypeVar("_T")
 
 #: DuckDB ignores an interrupt that arrives before the query starts, so it is repeated until the query ends.
 _INTERRUPT_INTERVAL_S = 0.02
@@ -44,11 +42,11 @@ class AbandonedQueries:
     def has_capacity(self) -> bool:
         return len(self._last) < self._limit
 
-    def add(self, cursor: duckdb.DuckDBPyConnection, call: asyncio.Future[_T]) -> None:
+    def add[T](self, cursor: duckdb.DuckDBPyConnection, call: asyncio.Future[T]) -> None:
         self._last[cursor] = call
         call.add_done_callback(partial(self._on_done, cursor))
 
-    def _on_done(self, cursor: duckdb.DuckDBPyConnection, call: asyncio.Future[_T]) -> None:
+    def _on_done[T](self, cursor: duckdb.DuckDBPyConnection, call: asyncio.Future[T]) -> None:
         if not call.cancelled():
             call.exception()  # retrieved so that asyncio doesn't log it
         if self._last.get(cursor) is call:
@@ -72,14 +70,12 @@ class AbandonedQueries:
             await asyncio.wait(list(self._last.values()))
 
 
-class InterruptibleCall(Generic[_T]):
+class InterruptibleCall[T]:
     """An interruptible DuckDB call that runs on a worker thread."""
 
     __slots__ = ("_abandoned", "_cursor", "_done", "_interrupts", "_loop", "_waiter", "is_abandoned")
 
-    def __init__(
-        self, abandoned: AbandonedQueries, cursor: duckdb.DuckDBPyConnection, done: asyncio.Future[_T]
-    ) -> None:
+    def __init__(self, abandoned: AbandonedQueries, cursor: duckdb.DuckDBPyConnection, done: asyncio.Future[T]) -> None:
         self._abandoned, self._cursor, self._done = abandoned, cursor, done
         self._loop = done.get_loop()
         self._interrupts = 0
@@ -93,7 +89,7 @@ class InterruptibleCall(Generic[_T]):
         if not self._interrupts:
             self._send_interrupt()
 
-    async def result(self) -> _T:
+    async def result(self) -> T:
         """Wait for the result. Cancelling the wait interrupts the call.
 
         Raises:

@@ -14,7 +14,6 @@ from collections import Counter, deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager, suppress
 from functools import partial
-from typing import TypeVarTuple
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.columnstore.applier import Applier
@@ -56,8 +55,6 @@ _SHORT_READ_S = 4.0
 _POLL_INTERVAL_S = 0.005
 #: Applied rows that the event loop processes per iteration (up to a millisecond of work).
 _ROWS_PER_CHUNK = 250
-
-_Arguments = TypeVarTuple("_Arguments")
 
 
 class ApplyQueue:
@@ -203,7 +200,7 @@ class ApplyQueue:
         finally:
             self._kept_merged -= names
 
-    async def run(self, work: Callable[[*_Arguments], None], *arguments: *_Arguments) -> None:
+    async def run[*Arguments](self, work: Callable[[*Arguments], None], *arguments: *Arguments) -> None:
         """Run `work` on the applier's thread between two batches. It continues if the caller is cancelled.
 
         Raises:

@@ -20,7 +20,6 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import TypeVar
 
 import duckdb
 
@@ -42,8 +41,6 @@ _WIDE_VECTOR_DIVISOR = 32
 #: A thread holds this many copies of a vector. DuckDB rounds their buffers up to a power of two.
 _VECTOR_COPIES = 4
 _MEASURE_INDEXES = "SELECT memory_usage_bytes FROM duckdb_memory() WHERE tag = 'ART_INDEX'"
-
-_T = TypeVar("_T")
 
 
 class MemoryLimit:
@@ -157,7 +154,7 @@ class MemoryLimit:
         with self.relaxed():
             pass
 
-    def run_repeatable(self, work: Callable[[], _T]) -> _T:
+    def run_repeatable[T](self, work: Callable[[], T]) -> T:
         """Run `work`, and repeat it with a raised limit if queries have left no memory even for its small result."""
         with suppress_out_of_memory():
             return work()

@@ -7,15 +7,12 @@ import errno
 from collections.abc import Callable
 from concurrent.futures import Executor
 from contextlib import suppress
-from typing import TypeVar
 
 from aurora_mysql.core._native import FetchError, MissedPages, call_without_waiting
 from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.engine.time_slice import wait_unless_killed
 from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import ER, MySQLError, mysql_error
-
-_Result = TypeVar("_Result")
 
 
 def convert_fetch_error(reason: object) -> MySQLError:
@@ -41,7 +38,7 @@ async def fetch_pages(executor: Executor, pages: MissedPages, session: Interrupt
         await wait_unless_killed(session, fetched)
 
 
-async def read_cached(executor: Executor, read: Callable[[], _Result], session: Interruptible) -> _Result:
+async def read_cached[Result](executor: Executor, read: Callable[[], Result], session: Interruptible) -> Result:
     """Repeat `read` until it finds all its pages in memory. Raises like :func:`fetch_pages`."""
     try:
         while isinstance(result := call_without_waiting(read), MissedPages):

@@ -9,11 +9,8 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Generator
 from contextlib import closing
-from typing import TypeVar
 
 from aurora_mysql.util.lsn import Lsn
-
-_Item = TypeVar("_Item")
 
 #: Each redo record allows this much pause, so a job on an idle instance runs at full speed.
 _PAUSE_PER_RECORD_S = 0.04
@@ -30,7 +27,7 @@ class Pauses:
         self._get_lsn, self._ratio = get_lsn, ratio
         self._lsn, self._allowance_s, self._cpu_s = get_lsn(), 0.0, 0.0
 
-    def add_to(self, steps: Generator[_Item, None, None]) -> Generator[_Item, None, None]:
+    def add_to[Item](self, steps: Generator[Item]) -> Generator[Item]:
         """Yield the items of `steps`, with a pause after each."""
         with closing(steps):
             self._cpu_s = time.thread_time()

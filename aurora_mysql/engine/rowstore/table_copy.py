@@ -161,7 +161,7 @@ class TableCopy:
         self._prefetching = self._workers.start(self._run(self._prefetch))
 
     async def _prefetch(self) -> None:
-        def read(native: Table, indexes: int) -> Generator[bool, None, None]:
+        def read(native: Table, indexes: int) -> Generator[bool]:
             for index in range(indexes):
                 start: bytes | None = b""
                 while start is not None and self._file.has_room_to_prefetch(self.store):
@@ -234,7 +234,7 @@ class TableCopy:
         self._file.schedule_flush()
         self.on_idle()
 
-    def _apply_changes(self, logged: list[LoggedChange]) -> Generator[bool, None, None]:
+    def _apply_changes(self, logged: list[LoggedChange]) -> Generator[bool]:
         for lsn, group in groupby(logged, key=lambda item: item[0]):
             changes = [change for _, change in group]
             if sum(map(count_rows, changes)) >= _MIN_INGESTED_ROWS:
@@ -248,7 +248,7 @@ class TableCopy:
                 elif number:
                     yield_gil()
 
-    def _ingest(self, lsn: Lsn, changes: list[TableChange]) -> Generator[bool, None, None]:
+    def _ingest(self, lsn: Lsn, changes: list[TableChange]) -> Generator[bool]:
         native, records, left_rows = self.native, Records(), sum(map(count_rows, changes))
         for part in _split_changes(changes, _MIN_INGESTED_ROWS):
             native.collect(records, *_convert_change(self.layout, part))
@@ -288,9 +288,7 @@ class TableCopy:
                 await self._workers.run_steps(pauses.add_to(steps))
         self._building = None
 
-    def _build_steps(
-        self, native: Table, lsn: Lsn, pause: Callable[[], None] | None = None
-    ) -> Generator[bool, None, None]:
+    def _build_steps(self, native: Table, lsn: Lsn, pause: Callable[[], None] | None = None) -> Generator[bool]:
         self._file.update_limit(self.store)
         filler = native.begin_build(self._file.path.parent, lsn)
         try:

@@ -5,13 +5,10 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Coroutine, Generator
 from concurrent.futures import Executor
-from typing import TypeVar
 
 import duckdb
 
 from aurora_mysql.engine.columnstore.database import ColumnStore
-
-_Result = TypeVar("_Result")
 
 
 class Workers:
@@ -24,7 +21,7 @@ class Workers:
         self.prefetches = asyncio.Semaphore(1)
         self._tasks: set[asyncio.Task[object]] = set()
 
-    def start(self, work: Coroutine[object, None, _Result]) -> asyncio.Task[_Result]:
+    def start[Result](self, work: Coroutine[object, None, Result]) -> asyncio.Task[Result]:
         task = asyncio.create_task(work, name="row-store")
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
@@ -34,13 +31,13 @@ class Workers:
         while self._tasks:
             await asyncio.wait(self._tasks)
 
-    def run(self, work: Callable[..., _Result], *arguments: object) -> asyncio.Future[_Result]:
+    def run[Result](self, work: Callable[..., Result], *arguments: object) -> asyncio.Future[Result]:
         return asyncio.get_running_loop().run_in_executor(self._executor, work, *arguments)
 
-    async def query(self, work: Callable[[duckdb.DuckDBPyConnection], _Result]) -> _Result:
+    async def query[Result](self, work: Callable[[duckdb.DuckDBPyConnection], Result]) -> Result:
         """Run `work` with a DuckDB cursor on a worker thread."""
 
-        def run() -> _Result:
+        def run() -> Result:
             cursor = self.column_store.borrow()
             try:
                 return work(cursor)
@@ -49,8 +46,8 @@ class Workers:
 
         return await self.run(run)
 
-    async def run_steps(
-        self, steps: Generator[_Result, None, None], consume: Callable[[_Result], None] | None = None
+    async def run_steps[Result](
+        self, steps: Generator[Result], consume: Callable[[Result], None] | None = None
     ) -> None:
         """Advance a generator on worker threads. If the task is cancelled, the current step is the last.
 

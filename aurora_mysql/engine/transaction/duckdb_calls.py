@@ -6,7 +6,6 @@ import asyncio
 import re
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TypeVar
 
 import duckdb
 
@@ -17,15 +16,13 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import ER, StalePlanError, mysql_error
 
-_T = TypeVar("_T")
-
 #: What DuckDB says when a snapshot is older than a table's definition.
 _LATER = re.compile(r"does not exist|not found in FROM clause|does not have a column")
 
 
-async def with_cursor(
-    tx: Transaction, work: Callable[[duckdb.DuckDBPyConnection], _T], tables: Sequence[Table] | None = None
-) -> _T:
+async def with_cursor[T](
+    tx: Transaction, work: Callable[[duckdb.DuckDBPyConnection], T], tables: Sequence[Table] | None = None
+) -> T:
     """Run :func:`call_duckdb` with a cursor that sees all applied commits of `tables`, by default those that `tx` uses.
 
     If DuckDB runs out of memory, `work` is repeated once the applier has made room, and again for as long as it loads
@@ -49,7 +46,7 @@ async def with_cursor(
             index_bytes = memory.index_bytes
 
 
-async def _call_with_cursor(tx: Transaction, work: Callable[[duckdb.DuckDBPyConnection], _T]) -> _T:
+async def _call_with_cursor[T](tx: Transaction, work: Callable[[duckdb.DuckDBPyConnection], T]) -> T:
     engine = tx.engine
     cursor = engine.column_store.borrow()
     try:
@@ -58,9 +55,9 @@ async def _call_with_cursor(tx: Transaction, work: Callable[[duckdb.DuckDBPyConn
         engine.abandoned_queries.run_when_idle(cursor, partial(engine.column_store.release, cursor))
 
 
-async def call_duckdb(
-    tx: Transaction, cursor: duckdb.DuckDBPyConnection, work: Callable[[duckdb.DuckDBPyConnection], _T]
-) -> _T:
+async def call_duckdb[T](
+    tx: Transaction, cursor: duckdb.DuckDBPyConnection, work: Callable[[duckdb.DuckDBPyConnection], T]
+) -> T:
     """Run `work(cursor)` on a worker thread. Raises 1317 if killed, and 1412 for a table newer than the snapshot.
 
     The thread may still be running after an error, so further uses of the cursor go through

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
-from typing import Any, Generic, Never, TypeVar
+from typing import Any, Never
 
 import duckdb
 import pyarrow as pa
@@ -42,8 +42,6 @@ from aurora_mysql.engine.transaction.write_input import (
 from aurora_mysql.redo.record import Row
 from aurora_mysql.util.closing_stream import ClosingStream
 
-_T = TypeVar("_T")
-
 #: Rows per batch of a streamed result.
 STREAM_BATCH_ROWS = 2048
 
@@ -71,19 +69,19 @@ class QueryStream:
         await self._batches.aclose()  # type: ignore[attr-defined]
 
 
-class EncodedStream(Generic[_T]):
+class EncodedStream[T]:
     """A stream of batches that worker threads have encoded.
 
     `is_complete` means that `first` is the only batch. Exhaust the stream or call :meth:`aclose`; the transaction reads
     nothing else meanwhile.
     """
 
-    def __init__(self, first: _T | None, is_complete: bool, batches: AsyncIterator[_T]) -> None:
+    def __init__(self, first: T | None, is_complete: bool, batches: AsyncIterator[T]) -> None:
         self.first = first
         self.is_complete = is_complete
         self._batches = batches
 
-    def __aiter__(self) -> AsyncIterator[_T]:
+    def __aiter__(self) -> AsyncIterator[T]:
         return self._batches
 
     async def aclose(self) -> None:
@@ -215,18 +213,18 @@ async def query_stream(
     return QueryStream(names, types, ClosingStream(batches(), release))
 
 
-async def query_encoded(
+async def query_encoded[T](
     tx: Transaction,
     sql: str,
     params: Sequence[object] = (),
     *,
     tables: Sequence[Table],
-    encode: Callable[[pa.RecordBatch], _T],
+    encode: Callable[[pa.RecordBatch], T],
     batch_rows: int,
     latest: bool = False,
     relations: Mapping[str, pa.Table] | None = None,
     view: StatementView | None = None,
-) -> EncodedStream[_T]:
+) -> EncodedStream[T]:
     """Run :func:`run_query` and stream what `encode` returns for each Arrow batch.
 
     `encode` runs on a worker thread. The next batch is prefetched, so two are in memory.
@@ -237,12 +235,12 @@ async def query_encoded(
     readers = ExitStack()
     wide_rows = count_fetched_rows(tx, tables)
 
-    def step(reader: pa.RecordBatchReader) -> _T | None:
+    def step(reader: pa.RecordBatchReader) -> T | None:
         if (batch := read_arrow_batch(reader)) is None:
             return None
         return encode(batch) if batch.num_rows else step(reader)
 
-    def start(cursor: duckdb.DuckDBPyConnection) -> tuple[pa.RecordBatchReader, _T | None, _T | None]:
+    def start(cursor: duckdb.DuckDBPyConnection) -> tuple[pa.RecordBatchReader, T | None, T | None]:
         relation = _relation(cursor, sql, params)
         reader = readers.enter_context(relation.to_arrow_reader(_limit_fetch(relation, batch_rows, wide_rows)))
         first = step(reader)
@@ -273,12 +271,12 @@ async def query_encoded(
         await reading.__aexit__(None, None, None)
         return EncodedStream(first, True, _no_batches())
 
-    async def batches() -> AsyncIterator[_T]:
-        prefetch: asyncio.Future[_T | None] | None = None
+    async def batches() -> AsyncIterator[T]:
+        prefetch: asyncio.Future[T | None] | None = None
         try:
             assert first is not None
             yield first
-            batch: _T | None = second
+            batch: T | None = second
             while batch is not None:
                 prefetch = loop.create_task(call_duckdb(tx, cursor, lambda _: step(reader)))
                 yield batch

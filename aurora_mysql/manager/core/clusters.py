@@ -10,7 +10,7 @@ from typing import Final, Literal
 
 from aurora_mysql.cluster.process.instance_rpc import SqlResult, SqlValue
 from aurora_mysql.cluster.process.measurement import Measurement
-from aurora_mysql.cluster.process.methods import R, Request
+from aurora_mysql.cluster.process.methods import Request
 from aurora_mysql.cluster.process.rpc import ControlClient, ControlError
 from aurora_mysql.cluster.process.status_document import StatusDocument
 from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
@@ -64,7 +64,7 @@ class ClusterRef:
         by_id = await self.call("supervisor", SupervisorRpc.measure(), timeout_s=timeout_s)
         return {self.get_instance_name(one): measurement for one, measurement in by_id.items()}
 
-    async def call(self, process: str, request: Request[R], /, *, timeout_s: float = 10.0) -> R:
+    async def call[R](self, process: str, request: Request[R], /, *, timeout_s: float = 10.0) -> R:
         """Send a request to "supervisor" or to an instance on this machine. Raises ControlError."""
         process_info = self.directory.find_process(process)
         if process_info is None:

@@ -6,7 +6,7 @@ import time
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.managed_settings import SettingsName
@@ -23,9 +23,6 @@ from aurora_mysql.manager.core.models import Params, load_model, validate_parame
 from aurora_mysql.manager.core.store import Store
 from aurora_mysql.manager.core.tags import get_tags_by_arn
 from aurora_mysql.manager.tables.document import Document
-
-T = TypeVar("T")
-S = TypeVar("S", bound=Mapping[str, object])
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,7 +112,9 @@ class Service:
 
         return register
 
-    def add_settings(self, name: SettingsName[S], derive: Callable[[Manager, ClusterRef], S | None]) -> None:
+    def add_settings[S: Mapping[str, object]](
+        self, name: SettingsName[S], derive: Callable[[Manager, ClusterRef], S | None]
+    ) -> None:
         """Register the function that derives a file of a cluster's managed settings from the state."""
         self.settings[name] = derive
 
@@ -171,7 +170,7 @@ class Manager:
         """Return an ARN in this region and account, for example for "rds" and "cluster:shop"."""
         return f"arn:aws:{service}:{'' if service in ('iam', 'sts') else self.region}:{self.account}:{resource}"
 
-    def get_component(self, create: Callable[[Manager], T]) -> T:
+    def get_component[T](self, create: Callable[[Manager], T]) -> T:
         """Return the manager's one object of a class that keeps state in memory, creating it on first use."""
         if create not in self._components:
             self._components[create] = create(self)

@@ -5,9 +5,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import TypeVar
-
-T = TypeVar("T")
 
 #: A string counts as one item for each _CHARS_PER_ITEM characters.
 _MAX_INLINE_ITEMS, _CHARS_PER_ITEM = 2000, 16
@@ -15,7 +12,7 @@ _MAX_INLINE_ITEMS, _CHARS_PER_ITEM = 2000, 16
 _POOL = ThreadPoolExecutor(1, "large-values")
 
 
-async def convert_value(value: object, convert: Callable[[], T]) -> T:
+async def convert_value[T](value: object, convert: Callable[[], T]) -> T:
     """Call `convert`, whose cost grows with the size of `value`: on a thread if `value` is large, otherwise at once."""
     if _is_large(value):
         return await asyncio.get_running_loop().run_in_executor(_POOL, convert)

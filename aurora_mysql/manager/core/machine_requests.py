@@ -4,16 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import Generic, TypeVar
 
 from aurora_mysql.manager.core.context import Manager, Service
 
-A = TypeVar("A")
-R = TypeVar("R")
-
 
 @dataclass(frozen=True)
-class MachineRequest(Generic[A, R]):
+class MachineRequest[A, R]:
     """A request with the arguments `A` and the answer `R`. Other releases use its name and both forms too.
 
     The values are sent as msgpack, so a tuple arrives as a list.

@@ -9,7 +9,7 @@ from __future__ import annotations
 import base64
 import json
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from aurora_mysql.manager.core.errors import InvalidParameter
 from aurora_mysql.manager.core.models import Params
@@ -18,7 +18,6 @@ from aurora_mysql.manager.core.models import Params
 MAX_PAGE_ITEMS = 1000
 _KEY_PREFIX = "k"
 
-T = TypeVar("T")
 SortKey = tuple[str | float, ...]
 
 
@@ -27,7 +26,7 @@ def by_members(*names: str) -> Callable[[Mapping[str, Any]], SortKey]:
     return lambda item: tuple(item[name] for name in names)
 
 
-def paginate(
+def paginate[T](
     params: Params,
     member: str,
     items: Sequence[T],

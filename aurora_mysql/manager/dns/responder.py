@@ -25,8 +25,6 @@ MAX_CONNECTIONS = 64
 #: The time in which a TCP client must send its next query and take the response.
 QUERY_TIMEOUT_S = 5.0
 _PORT_ATTEMPTS = 5
-#: Python has this constant only from 3.12 on. The number is Linux's.
-_IP_PKTINFO: int = getattr(socket, "IP_PKTINFO", 8)
 #: in_pktinfo has the interface, the local address and the header's destination; in6_pktinfo the address and interface.
 _IPV4_INFO, _IPV6_INFO = struct.Struct("I4s4s"), struct.Struct("16sI")
 _LENGTH = struct.Struct("!H")
@@ -155,7 +153,7 @@ def _bind(host: str, port: int) -> tuple[socket.socket, socket.socket]:
             datagrams.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, False)
             datagrams.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, True)
         elif address.is_unspecified:
-            datagrams.setsockopt(socket.IPPROTO_IP, _IP_PKTINFO, True)
+            datagrams.setsockopt(socket.IPPROTO_IP, socket.IP_PKTINFO, True)
         datagrams.bind((host, port))
         datagrams.setblocking(False)
         opened.pop_all()

@@ -11,7 +11,7 @@ import logging
 import time
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 from aurora_mysql.cluster.fleet.state import read_claim
 from aurora_mysql.cluster.state.manager_dir import MANAGER_PEERS
@@ -44,9 +44,6 @@ _INVOKE, _INVOKE_FROM = "invoke", "invoke_from"
 _VERSION = MachineRequest[None, tuple[tuple[int, str], int]]("version")
 _PROMISE = MachineRequest[Ballot, ReplicaFields]("promise")
 _OFFER = MachineRequest[ReplicaFields, tuple[int, str]]("offer")
-
-A = TypeVar("A")
-R = TypeVar("R")
 
 
 class Coordinator:
@@ -165,7 +162,7 @@ class Coordinator:
     async def offer(self, machine: str, state: ReplicaState) -> Ballot:
         return Ballot(*await self._call(machine, _OFFER, state.to_json()))
 
-    async def _call(self, machine: str, request: MachineRequest[A, R], arguments: A) -> R:
+    async def _call[A, R](self, machine: str, request: MachineRequest[A, R], arguments: A) -> R:
         try:
             answer: R = await self._ask_machine(machine, request.name, arguments, _REPLICA_TIMEOUT_S, is_local=True)
         except ApiError as error:

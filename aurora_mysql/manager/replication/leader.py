@@ -5,14 +5,12 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Collection
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.core.replica_state import Ballot, ReplicaState, choose_newest
 
 log = logging.getLogger(__name__)
-
-T = TypeVar("T")
 
 
 class Replicas(Protocol):
@@ -88,7 +86,7 @@ class Leader:
             self.state = state
         return self.state is not None
 
-    async def _ask_all(
+    async def _ask_all[T](
         self, ask: Callable[[str], Awaitable[T]], is_enough: Callable[[dict[str, T]], bool]
     ) -> dict[str, T]:
         """Return the answers by machine. All responsive machines are awaited, so that a change applies everywhere."""
@@ -104,7 +102,7 @@ class Leader:
             answers |= {tasks[task]: answer for task in done if (answer := task.result()) is not None}
         return answers
 
-    async def _try(self, machine: str, request: Awaitable[T]) -> T | None:
+    async def _try[T](self, machine: str, request: Awaitable[T]) -> T | None:
         try:
             answer = await request
         except OSError as error:

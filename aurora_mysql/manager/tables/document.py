@@ -5,7 +5,7 @@ A module that uses a table names it with a `Final` constant, so that mypy knows 
 
 import json
 from collections.abc import Callable, Mapping
-from typing import TypedDict, TypeVar
+from typing import TypedDict
 
 from aurora_mysql.iam.document import IdentityDocument
 from aurora_mysql.manager.tables.backups import ExportRecord, RetiredBucket, SnapshotRecord
@@ -22,8 +22,6 @@ from aurora_mysql.manager.tables.network import ClusterEndpoint, DnsIdentity, Se
 from aurora_mysql.manager.tables.notifications import Outbox, Signer, Subscription
 from aurora_mysql.manager.tables.scaling import ActivityRecord, TargetRecord
 from aurora_mysql.manager.tables.secrets import AdminKey, Secret
-
-T = TypeVar("T")
 
 Document = TypedDict(
     "Document",
@@ -82,7 +80,7 @@ def list_fields(record_type: Callable[..., object]) -> list[str]:
     return list(record_type.__annotations__)
 
 
-def select_fields(record_type: Callable[..., T], source: Mapping[str, object]) -> T:
+def select_fields[T](record_type: Callable[..., T], source: Mapping[str, object]) -> T:
     """Return a TypedDict with those of its fields that `source` has.
 
     The values are not checked, so `source` must be another record, or parameters that botocore's model has validated.

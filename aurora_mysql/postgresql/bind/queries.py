@@ -237,13 +237,13 @@ def _bind_union(scope: RowScope) -> DerivedSource:
     branches = [bind_query(scope, scope.get_entry(index)["subquery"]) for index in indexes]
     pairs = zip(operation["colTypes"] or (), operation["colTypmods"] or (), strict=True)
     own_types = [scope.binding.find_type(*pair) for pair in pairs]
-    if not all(all(map(_is_unchanged, items, own_types)) for _, items in branches):
+    if not all(all(map(_is_unchanged, items, own_types, strict=False)) for _, items in branches):
         raise NeedsDuckDB
     columns = [OutputColumn("", own.sql_type) for own in own_types]
     union = SetOperation(columns=columns, operator="union", branches=[select for select, _ in branches])
     source = scope.derived[indexes[0]] = DerivedSource("", union, len(columns))
     references = (ColumnRef(own.sql_type, source=source, position=at) for at, own in enumerate(own_types))
-    scope.add_columns(indexes[0], list(map(Bound, references, own_types)))
+    scope.add_columns(indexes[0], list(map(Bound, references, own_types, strict=False)))
     return source
 
 

@@ -284,7 +284,7 @@ class _Rewriter:
         self._expressions += [() for _ in calls]
         if len(calls) > 1:  # They become the arguments of one call, but each has a view of its own.
             sql = self._write_announced(text, sql)
-            values = list(map(self._write_announced, arguments, values))
+            values = list(map(self._write_announced, arguments, values, strict=False))
         # The code evaluates the arguments a second time if it keeps its USING clause.
         may_stay = not (self._has_new_objects or any(token.text == "(" for one in arguments for token in one))
         options = self._options._replace(use="first" if target else use, is_dynamic=True, may_stay=may_stay)

@@ -40,7 +40,6 @@ class LineReader:
         self._special = copy.quote if self._is_csv else "\\"
         quote, escape, special, delimiter = map(re.escape, (copy.quote, copy.escape, self._special, copy.delimiter))
         escaped = f"{escape}[{quote}{escape}]"
-        # Before Python 3.11.5, a possessive repeat keeps a part of a group that failed. An atomic group does not.
         inside = f"(?>(?:[^{quote}{escape}]++|{escaped}|[^{quote}])*)"
         self._quoted, self._escaped = re.compile(f"{quote}({inside}){quote}"), re.compile(escaped)
         protected = f"{quote}{inside}{quote}" if self._is_csv else r"\\.?"
@@ -202,7 +201,7 @@ class LineWriter:
         is_quoted = self._is_csv and (True in self._forced or not self._ambiguous.isdisjoint(values))
         if not is_quoted and not self._special.search(b"".join(filter(None, values))):
             return self._delimiter.join([self._null if value is None else value for value in values]) + b"\n"
-        return self._delimiter.join(map(self._write_field, values, self._forced)) + b"\n"
+        return self._delimiter.join(map(self._write_field, values, self._forced, strict=False)) + b"\n"
 
     def _write_field(self, value: bytes | None, is_forced: bool) -> bytes:
         if value is None:

@@ -110,7 +110,9 @@ class IndexChange:
         """Return `index` with the definition of `new`, and note the hidden columns and indexes that it needs."""
         if kind is KeyKind.DIGEST:
             key = PostgresqlKey(
-                tuple(map(_write_key, new.keys, new.key_types)), new.predicate or "", new.has_distinct_nulls
+                tuple(map(_write_key, new.keys, new.key_types, strict=False)),
+                new.predicate or "",
+                new.has_distinct_nulls,
             )
             self.key_columns.append(
                 Column(index.columns[0], _DIGEST_TYPE, invisible=True, postgresql=PostgresqlColumn(key=key))

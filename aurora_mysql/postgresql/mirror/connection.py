@@ -281,7 +281,7 @@ class MirrorConnection:
         self._send()
         return Response()
 
-    def _wait_for_cancels(self) -> Generator[socket.socket, None, None]:
+    def _wait_for_cancels(self) -> Generator[socket.socket]:
         """Wait until every cancel request has arrived. An idle backend ignores them; a later request would not."""
         while self._cancellers:
             try:
@@ -413,7 +413,7 @@ class MirrorConnection:
         except OSError as error:
             raise _describe_loss(error) from error
 
-    def _receive(self) -> Generator[socket.socket, None, None]:
+    def _receive(self) -> Generator[socket.socket]:
         yield self._socket
         if self._output:
             self._send()

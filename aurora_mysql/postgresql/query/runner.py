@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import AsyncExitStack, aclosing, contextmanager
 from functools import partial
-from typing import TypedDict, TypeVar, Unpack
+from typing import TypedDict, Unpack
 
 import duckdb
 import pyarrow as pa
@@ -33,8 +33,6 @@ from aurora_mysql.postgresql.translate.values import Value
 from aurora_mysql.postgresql.tree import Node, walk
 from aurora_mysql.redo.record import Row
 from aurora_mysql.util.closing_stream import ClosingStream, close
-
-_Batch = TypeVar("_Batch")
 
 #: PostgreSQL allows 1,664 columns in a result.
 MAX_MIRROR_COLUMNS = 1600
@@ -117,13 +115,13 @@ class Query:
     def _translate(self, translation: Translation) -> Select:
         return translate_query(make_root_scope(translation), self._node)
 
-    async def _run(
+    async def _run[Batch](
         self,
         session: Session,
         params: Parameters,
         format_rows: Callable[[Translation, Select], str],
-        start: Callable[..., Awaitable[AsyncIterator[_Batch]]],
-    ) -> ClosingStream[_Batch]:
+        start: Callable[..., Awaitable[AsyncIterator[Batch]]],
+    ) -> ClosingStream[Batch]:
         tx = session.ctx.transaction
         assert tx is not None
         views = await bind_views(session, self._statement, self._views)
@@ -160,7 +158,9 @@ class Query:
                 return ClosingStream(self._convert_errors(translation, batches), cleanup.pop_all().aclose)
         return await self._run(session, params, format_rows, start)
 
-    async def _convert_errors(self, translation: Translation, batches: AsyncIterator[_Batch]) -> AsyncIterator[_Batch]:
+    async def _convert_errors[Batch](
+        self, translation: Translation, batches: AsyncIterator[Batch]
+    ) -> AsyncIterator[Batch]:
         try:
             async for batch in batches:
                 yield batch
@@ -222,5 +222,5 @@ def _read_parameters(translation: Translation, params: Parameters) -> list[Value
         oids = translation.statement.param_types[part]
         sql = "SELECT " + ", ".join(f"${at + 1}" for at in range(len(oids)))
         (texts,) = translation.mirror.query_blocking(sql, params[part], oids).decode_rows()
-        values += map(translation.make_constant, oids, texts)
+        values += map(translation.make_constant, oids, texts, strict=False)
     return values

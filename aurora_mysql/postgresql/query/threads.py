@@ -5,12 +5,9 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from functools import cache
-from typing import TypeVar
 
 from aurora_mysql.postgresql.mirror.process import MAX_SESSIONS
 from aurora_mysql.util.threads import ThreadPool
-
-_T = TypeVar("_T")
 
 
 @cache
@@ -18,5 +15,5 @@ def _get_pool() -> ThreadPool:
     return ThreadPool(MAX_SESSIONS, "postgresql")
 
 
-async def run_in_thread(work: Callable[[], _T]) -> _T:
+async def run_in_thread[T](work: Callable[[], T]) -> T:
     return await asyncio.get_running_loop().run_in_executor(_get_pool(), work)

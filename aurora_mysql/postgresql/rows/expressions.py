@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property, partial
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.core._native import PostgresqlCodec
@@ -26,8 +26,6 @@ from aurora_mysql.sql.bound_tree.queries import Select
 from aurora_mysql.sql.lower.rows.attempt import Attempt
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
 
-_In = TypeVar("_In")
-_Out = TypeVar("_Out")
 Texts = list[str | None]
 #: The functions that read the texts of columns from a row, by range table index and attribute number.
 Readers = Mapping[tuple[int, int], Callable[[Row], str | None]]
@@ -38,7 +36,7 @@ MAX_INLINE_CHARS = 20_000
 _EXPRESSIONS_PER_PROGRAM = 500
 
 
-async def map_rows(session: Session, function: Callable[[_In], _Out], rows: Sequence[_In]) -> list[_Out]:
+async def map_rows[In, Out](session: Session, function: Callable[[In], Out], rows: Sequence[In]) -> list[Out]:
     """Apply a function to each row, and let other sessions run in between."""
     if len(rows) == 1:
         return [function(rows[0])]
@@ -196,7 +194,7 @@ class Expressions:
         return await map_rows(session, lambda row: [read(row) for read in readers], rows)
 
 
-def _require(result: _Out | None) -> _Out:
+def _require[Out](result: Out | None) -> Out:
     if result is None:
         raise RestartInDuckDB
     return result

@@ -62,7 +62,7 @@ def _format_definitions(scope: SqlScope, function: Node) -> str:
     if not function["funccolnames"]:
         return ""
     names = [quote_name(name[1:-1]) for name in function["funccolnames"]]
-    type_names = map(scope.translation.name_type, function["funccoltypes"], function["funccoltypmods"])
+    type_names = map(scope.translation.name_type, function["funccoltypes"], function["funccoltypmods"], strict=False)
     return f" AS ({', '.join(map(' '.join, zip(names, type_names, strict=True)))})"
 
 

@@ -36,7 +36,7 @@ def translate_set_operation(scope: SqlScope, node: Node) -> Select:
     if scope.query in translation.statement.paging and list_union_branches(scope.query):
         return _unite_in_order(sides, items, columns).bind(translation)
     if operator == "UNION ALL" or all(is_own_equality_key(translation, column) for column in columns):
-        sql = f" {operator} ".join(map(Select.to_sql, sides, items))
+        sql = f" {operator} ".join(map(Select.to_sql, sides, items, strict=False))
         return Subquery(f"({sql})", columns).bind(translation)
     both = " UNION ALL ".join(side.to_sql([*items[at], str(at)]) for at, side in enumerate(sides))
     keys = _format_keys(scope, columns)
@@ -129,7 +129,7 @@ def _translate_recursion(outer: SqlScope, cte: Node, name: str) -> Subquery:
         pairs = zip(columns, step.columns, strict=True)
         wanted = [old if old == _widen(scope, new) else Value(old.type_oid) for old, new in pairs]
     sides = [
-        side.to_sql([value.sql for value in map(convert_representation, side.columns, columns)])
+        side.to_sql([value.sql for value in map(convert_representation, side.columns, columns, strict=False)])
         for side in (first, step)
     ]
     if not union["all"] and not all(is_own_equality_key(translation, column) for column in columns):

@@ -10,7 +10,6 @@ import math
 import struct
 from collections.abc import Callable
 from decimal import Decimal
-from typing import TypeAlias
 
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.errors import unsupported
@@ -69,7 +68,7 @@ def _encode_inet(data: bytes) -> bytes:
     return family + _encode_string(network.encode()) + address
 
 
-_Document: TypeAlias = bool | str | Decimal | list["_Document"] | dict[str, "_Document"] | None
+type _Document = bool | str | Decimal | list["_Document"] | dict[str, "_Document"] | None
 
 
 def _encode_jsonb(data: bytes) -> bytes:

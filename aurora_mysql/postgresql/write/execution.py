@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Generic, TypeVar
 
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.postgresql.errors import PgError
@@ -23,8 +22,6 @@ from aurora_mysql.sql.statements.dispatch.autocommit import run_plan
 from aurora_mysql.sql.statements.row_writer.cascaded_rows import CascadeViolation
 from aurora_mysql.sql.statements.row_writer.foreign_keys import ForeignKeyError
 
-_T = TypeVar("_T")
-
 
 def check_write(session: Session, command: str, needs: Needs) -> None:
     """Raise an error unless the instance, the transaction and the account may run the write."""
@@ -34,7 +31,7 @@ def check_write(session: Session, command: str, needs: Needs) -> None:
     check_privileges(session, needs)
 
 
-async def run_write(session: Session, schema: MirrorSchema, work: Callable[[Transaction], Awaitable[_T]]) -> _T:
+async def run_write[T](session: Session, schema: MirrorSchema, work: Callable[[Transaction], Awaitable[T]]) -> T:
     plan = _EnginePlan(work)
     token = WRITING_SESSION.set(session)
     try:
@@ -55,13 +52,13 @@ async def run_write(session: Session, schema: MirrorSchema, work: Callable[[Tran
     return plan.result
 
 
-class _EnginePlan(Generic[_T]):
+class _EnginePlan[T]:
     columns: list[ResultColumn] | None = None
     writes = needs_transaction = True
     is_ddl = cacheable = False
-    result: _T
+    result: T
 
-    def __init__(self, work: Callable[[Transaction], Awaitable[_T]]) -> None:
+    def __init__(self, work: Callable[[Transaction], Awaitable[T]]) -> None:
         self._work = work
 
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:

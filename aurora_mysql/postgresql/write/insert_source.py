@@ -58,7 +58,7 @@ class InsertSource:
         self._streams_code = streams_volatile_code(query, scope.builtins)
         self._splits: tuple[Statement, list[_SplitQuery]] | None = None
 
-    async def read(self, execution: Execution, *, is_row_wise: bool) -> AsyncGenerator[list[Row], None]:
+    async def read(self, execution: Execution, *, is_row_wise: bool) -> AsyncGenerator[list[Row]]:
         """Yield batches of texts. The caller inserts each batch before it asks for the next."""
         query = await execution.session.analyse(self._sql, self._scope.statement.param_types)
         searches = await self._search(execution, query) if is_row_wise and self.calls else []
@@ -89,7 +89,7 @@ class InsertSource:
             searches.append((split, await found.finish()))
         return searches
 
-    async def _read_whole(self, execution: Execution, query: Statement) -> AsyncGenerator[list[Row], None]:
+    async def _read_whole(self, execution: Execution, query: Statement) -> AsyncGenerator[list[Row]]:
         """Read the whole result first, since the transaction cannot write while it has an open query."""
         session = execution.session
         found, row_count = RowCollector(session.executor.engine), 0

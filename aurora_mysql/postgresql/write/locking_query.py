@@ -117,7 +117,7 @@ class LockingQuery:
         return Outcome("SELECT", await encode_texts(session, self._statement.fields or (), locked[offset:], formats))
 
     async def _encode_on_demand(
-        self, session: Session, rows: AsyncGenerator[Row, None], offset: int, formats: Sequence[int], demand: Demand
+        self, session: Session, rows: AsyncGenerator[Row], offset: int, formats: Sequence[int], demand: Demand
     ) -> AsyncIterator[RowBatch]:
         async def take(_: Transaction) -> list[Row]:
             return (await _take(rows, demand.next_rows and demand.next_rows + offset))[offset:]
@@ -133,7 +133,7 @@ class LockingQuery:
 
     async def _list_candidates(
         self, session: Session, params: Parameters, limit: int | None, found: list[Row] | None = None
-    ) -> AsyncGenerator[Sequence[Row], None]:
+    ) -> AsyncGenerator[Sequence[Row]]:
         """Yield the rows of the read view in lists. If `limit` rows weren't enough, a longer search follows."""
         yield (earlier := await self._find(session, params, limit) if found is None else found)
         while limit and len(earlier) >= limit:
@@ -147,8 +147,8 @@ class LockingQuery:
             yield further
 
     async def _lock(
-        self, session: Session, params: Parameters, lists: AsyncGenerator[Sequence[Row], None], wanted: int | None
-    ) -> AsyncGenerator[Row, None]:
+        self, session: Session, params: Parameters, lists: AsyncGenerator[Sequence[Row]], wanted: int | None
+    ) -> AsyncGenerator[Row]:
         """Yield the texts of each row that it has locked. It locks the next one only when it is asked for that."""
         view, count, time_slice = get_view(session), 0, TimeSlice(session.ctx)
         async with aclosing(lists):

@@ -16,7 +16,7 @@ from aurora_mysql.postgresql.write.with_clause import list_references
 
 async def read_stepwise(
     session: Session, sql: str, run: Callable[[], Awaitable[Outcome]], count_next: Callable[[], int]
-) -> AsyncGenerator[RowBatch, None]:
+) -> AsyncGenerator[RowBatch]:
     """Yield the batches of the query `sql`, which `run` starts. `count_next` returns `Demand.next_rows` for each."""
     demand = Demand(sql, is_stepwise=True, next_rows=count_next())
     with change_write_context(session, demand=demand):

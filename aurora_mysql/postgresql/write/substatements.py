@@ -165,7 +165,7 @@ class SubstatementPlan:
 
     async def _list_inputs(
         self, session: Session, part: Statement, rest: Statement, params: Parameters, demand: Demand
-    ) -> AsyncGenerator[tuple[list[list[str | None]], bool], None]:
+    ) -> AsyncGenerator[tuple[list[list[str | None]], bool]]:
         """Yield the part's rows for a cursor: those of each fetch if the rest can take them so, and otherwise all.
 
         With them comes whether their functions have had effects that PostgreSQL may leave to a later fetch.

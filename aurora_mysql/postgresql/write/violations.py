@@ -139,7 +139,7 @@ def _format_values(
 
     try:
         check_required(schema.catalog, ctx, needs.collect())
-        return list(map(format_value, names, values))
+        return list(map(format_value, names, values, strict=False))
     except (MySQLError, PgError):  # the violation is still reported, without its values
         return []
 

@@ -10,7 +10,6 @@ import logging
 import time
 from collections.abc import Awaitable
 from dataclasses import replace
-from typing import TypeVar
 
 from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error
 from aurora_mysql.replication.replica.applier import TEMPORARY_ERRORS, Applier
@@ -26,7 +25,6 @@ from aurora_mysql.sql.executor.executor import Executor
 
 log = logging.getLogger(__name__)
 
-_T = TypeVar("_T")
 _RECEIVER_MODULE = "aurora_mysql.replication.replica.receiver_main"
 _FIRST_RETRY_S = 0.25
 #: Replication stops if the receiver exits or a table is redefined this often without any progress.
@@ -51,7 +49,7 @@ class Channel:
             self.task.cancel()
         await asyncio.wait([self.task])
 
-    async def _wait(self, awaitable: Awaitable[_T]) -> _T:
+    async def _wait[T](self, awaitable: Awaitable[T]) -> T:
         if self._ctx.killed:
             self.task.cancel()
         self._is_waiting = True

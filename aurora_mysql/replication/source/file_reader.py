@@ -44,7 +44,7 @@ class FileReader:
     def _describe_purge(self) -> UnreadableError:
         return UnreadableError(f"The file {self.file.name} was purged while it was being read")
 
-    async def read(self) -> AsyncGenerator[list[bytes], None]:
+    async def read(self) -> AsyncGenerator[list[bytes]]:
         """Yield the events up to the current end of the file, one chunk at a time."""
         base = self.file.start_offset
         end_offset = base + self._get_size()

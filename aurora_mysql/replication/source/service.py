@@ -255,13 +255,13 @@ class BinlogService:
 
         await self._wait_until(ctx, request)
 
-    async def list_events(self, ctx: SessionContext, file: str, position: int) -> AsyncGenerator[list[Row], None]:
+    async def list_events(self, ctx: SessionContext, file: str, position: int) -> AsyncGenerator[list[Row]]:
         async for rows in list_events((await self._catch_up(ctx)).store, file, position):
             if ctx.kill_query:
                 raise mysql_error(ER.QUERY_INTERRUPTED)
             yield rows
 
-    async def dump(self, ctx: SessionContext, command: bytes) -> AsyncGenerator[list[bytes], None]:
+    async def dump(self, ctx: SessionContext, command: bytes) -> AsyncGenerator[list[bytes]]:
         if not self.is_active:
             raise refuse_dump("Binary log is not open. Connect to the cluster endpoint, and SET PERSIST log_bin = ON")
         stored = (await self._catch_up(ctx)).store

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 
 class Phase:
-    """These are plain integers, because Python 3.11 reads an enum's members slowly."""
+    """These are plain integers, because every packet compares them."""
 
     GREETED = 0
     LOGIN = 1

@@ -7,7 +7,7 @@ import logging
 import time
 from collections.abc import Callable, Coroutine, Sequence
 from functools import partial
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from aurora_mysql.errors import ER, MySQLError
 from aurora_mysql.session.mysql.native_lookup import PARAMETERS_OFFSET, NativeLookup
@@ -40,8 +40,6 @@ _QUERY_COMMAND = b"\x03"
 _TEMPORARY_ERRORS = (ER.CANT_CREATE_THREAD, ER.TABLE_DEF_CHANGED)
 #: No client can KILL a background plan, which occupies a planning thread and delays all other shapes.
 _TIMEOUT_S = 10.0
-
-_T = TypeVar("_T")
 
 
 class _Session(NamedTuple):
@@ -89,7 +87,7 @@ class ShapePlanner:
             log.debug("a shape is not listed, because it has failed with error %d", error.errno)
             return None
 
-    async def _run(self, sample: Sample, step: Callable[[_Session], Coroutine[object, None, _T]]) -> _T | None:
+    async def _run[T](self, sample: Sample, step: Callable[[_Session], Coroutine[object, None, T]]) -> T | None:
         """Run a step in the sample's session. Raises MySQLError, and returns None after any other failure."""
         try:
             if (session := await self._open_session(sample.session)) is None:

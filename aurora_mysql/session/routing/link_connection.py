@@ -8,7 +8,7 @@ import math
 import secrets
 import time
 from collections.abc import Callable, Coroutine
-from typing import TypeVar, cast
+from typing import cast
 
 from aurora_mysql.core._native import Session
 from aurora_mysql.core.types import Departure, LinkOptions
@@ -40,7 +40,6 @@ log = logging.getLogger(__name__)
 _FLUSH_BYTES = 64 << 10
 #: A routed session has one id on all instances. Random ids from this range don't meet those that instances count up.
 _FIRST_ROUTED_ID, _ROUTED_IDS = 1 << 30, 1 << 30
-_T = TypeVar("_T")
 
 
 class LinkConnection(Connection):
@@ -165,7 +164,7 @@ class LinkConnection(Connection):
         self.sequence = len(request.payload) // MAX_FRAME + 1 & 0xFF
         self._gate.admit(request)
 
-    def resume(self, then: Callable[[_T], None], result: _T) -> None:
+    def resume[T](self, then: Callable[[T], None], result: T) -> None:
         """Continue a command after a wait by calling `then`, unless the session has ended meanwhile."""
         self.busy = False
         if self.phase == Phase.CLOSED or (self.handler is not None and self.handler.client.ctx.killed):

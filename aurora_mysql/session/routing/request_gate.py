@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Coroutine
 from functools import partial
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from aurora_mysql.core._native import ends_transaction
 from aurora_mysql.errors import MySQLError
@@ -21,7 +21,6 @@ from aurora_mysql.sql.context.variables.variable_definitions import READ_CONSIST
 from aurora_mysql.sql.executor.classifier import Access
 
 _READER_ACCESS = (Access.READ, Access.BEGIN_READ_ONLY, Access.END)
-_T = TypeVar("_T")
 
 
 class GatedConnection(Protocol):
@@ -31,7 +30,7 @@ class GatedConnection(Protocol):
     busy: bool
 
     def send_frame(self, frame: bytes = b"") -> None: ...
-    def resume(self, then: Callable[[_T], None], result: _T) -> None: ...
+    def resume[T](self, then: Callable[[T], None], result: T) -> None: ...
     def run_command(self, request: Request, error: MySQLError | None = None) -> None: ...
 
 
@@ -89,10 +88,10 @@ class RequestGate:
             return error
         return None
 
-    def _await(self, work: Coroutine[object, None, _T], then: Callable[[_T], None]) -> None:
+    def _await[T](self, work: Coroutine[object, None, T], then: Callable[[T], None]) -> None:
         """Run `work`, and pass its result to `then` outside the task, because a command must start its own task."""
 
-        def finish(task: asyncio.Task[_T]) -> None:
+        def finish(task: asyncio.Task[T]) -> None:
             self._task = None
             self._connection.resume(lambda done: then(done.result()), task)
 

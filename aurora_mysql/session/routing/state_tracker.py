@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, MutableMapping, Sequence
 from enum import Enum, auto
-from typing import Any, Final, TypedDict, TypeVar
+from typing import Any, Final, TypedDict
 
 import msgpack
 
@@ -28,7 +28,6 @@ _VARIABLE: Final = "variable:"
 
 #: The msgpack extension for an integer of more than 64 bits.
 _BIG_INTEGER = 64
-_T = TypeVar("_T")
 
 
 class _Missing(Enum):
@@ -322,7 +321,7 @@ def _describe_settings(client: Client) -> _Settings:
     }
 
 
-def _find_changes(current: Mapping[str, _T], known: dict[str, _T]) -> Iterator[tuple[str, _T | _Missing]]:
+def _find_changes[T](current: Mapping[str, T], known: dict[str, T]) -> Iterator[tuple[str, T | _Missing]]:
     """Yield the entries of `current` that differ from `known`, with `_MISSING` for removed ones, and update `known`."""
     for name, value in current.items():
         if known.get(name, _MISSING) is not value:  # 1 and 1.0 are equal, but they are different values
@@ -334,7 +333,7 @@ def _find_changes(current: Mapping[str, _T], known: dict[str, _T]) -> Iterator[t
             yield name, _MISSING
 
 
-def _assign(name: str, value: _T | _Missing, *mappings: MutableMapping[str, _T]) -> None:
+def _assign[T](name: str, value: T | _Missing, *mappings: MutableMapping[str, T]) -> None:
     for mapping in mappings:
         if value is _MISSING:
             mapping.pop(name, None)

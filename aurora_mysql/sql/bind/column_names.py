@@ -68,7 +68,11 @@ class ColumnNames:
         tokens = [t for t in self._tokens if t.kind in ("string", "number", "param", "hex")]
         if len(tokens) != len(self._params) and all(t.kind != "param" for t in tokens):
             tokens = [t for t in tokens if t.kind != "hex"]  # Only in some positions do these become values.
-        return tokens if len(tokens) == len(self._params) and all(map(_has_value, tokens, self._params)) else None
+        return (
+            tokens
+            if len(tokens) == len(self._params) and all(map(_has_value, tokens, self._params, strict=False))
+            else None
+        )
 
     def name_of(self, select: exp.Expression, position: int, node: exp.Expression) -> str:
         return self._full_name(select, position, node)[:MAX_COLUMN_NAME_LENGTH]

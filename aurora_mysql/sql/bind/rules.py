@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.scope import Scope
@@ -11,14 +11,13 @@ from aurora_mysql.sql.bound_tree.expressions import Expr
 
 #: Each rule takes the class of syntax nodes for which it is registered.
 SyntaxRule = Callable[[Binder, Any, Scope], Expr]
-_Rule = TypeVar("_Rule", bound=SyntaxRule)
 RULES: dict[type, SyntaxRule] = {}
 
 
-def binds(*classes: type) -> Callable[[_Rule], _Rule]:
+def binds[Rule: SyntaxRule](*classes: type) -> Callable[[Rule], Rule]:
     """Register a rule. It binds the operands of a node, and derives its type."""
 
-    def register(rule: _Rule) -> _Rule:
+    def register(rule: Rule) -> Rule:
         RULES.update(dict.fromkeys(classes, rule))
         return rule
 

@@ -62,7 +62,7 @@ def bind_select(queries: QueryBinder, node: exp.Select, parent: Scope | None) ->
         if at in TIMESTAMP_TARGETS.get(node, ()):
             items[at] = instant
             columns[at] = describe_item(columns[at].name, instant)
-    values = tuple(map(bind_item, items, columns))
+    values = tuple(map(bind_item, items, columns, strict=False))
     limit, offset = bind_limits(context, node)
     select = BoundSelect(
         columns=columns,

@@ -90,7 +90,7 @@ def bind_target_rows(
     scope.clause = "field list"
     items += [binder.bind(item, scope) for item in extra_items]
     columns = [describe_item("", e, merged=plan_ctx.stores_values) for e in items]
-    items = list(map(bind_item, items, columns))
+    items = list(map(bind_item, items, columns, strict=False))
     if binder.context.has_assignment:
         raise refuse_form()
     for e, column in () if state is None else _bind_stateful(binder, state, scope):

@@ -65,7 +65,7 @@ def _is_same_field(a: object, c: object) -> bool:
     if isinstance(a, Expr) and isinstance(c, Expr):
         return is_same_value(a, c)
     if isinstance(a, list | tuple) and isinstance(c, list | tuple):
-        return len(a) == len(c) and all(map(_is_same_field, a, c))
+        return len(a) == len(c) and all(map(_is_same_field, a, c, strict=False))
     return a == c
 
 

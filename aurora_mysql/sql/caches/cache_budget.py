@@ -7,7 +7,7 @@ from collections import OrderedDict
 from collections.abc import Callable, Hashable, Iterable
 from dataclasses import dataclass, field
 from operator import attrgetter
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from aurora_mysql.sql.caches.object_sizes import measure
 from aurora_mysql.sql.caches.shared_values import SharedValues
@@ -16,9 +16,6 @@ from aurora_mysql.sql.context.plan import Plan
 from aurora_mysql.sql.context.required_privileges import ContextPrivileges
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.parse.column_names import ColumnNameTemplates, Spelling
-
-K = TypeVar("K", bound=Hashable)
-V = TypeVar("V")
 
 #: The overhead of one entry: its object, and its slots in a cache and in the budget.
 ENTRY_BYTES = 600
@@ -224,7 +221,7 @@ class CacheBudget:
             self._collect()
 
 
-class _Item(Entry, Generic[K, V]):
+class _Item[K: Hashable, V](Entry):
     __slots__ = ("_cache", "_key", "value")
 
     def __init__(self, cache: BudgetedCache[K, V], key: K, value: V, size_bytes: int) -> None:
@@ -246,7 +243,7 @@ class _Item(Entry, Generic[K, V]):
         return super().take_use() and all(are_needed[-1:])
 
 
-class BudgetedCache(Generic[K, V]):
+class BudgetedCache[K: Hashable, V]:
     """A dictionary whose entries a budget evicts. `list_parts` returns the parts of a value."""
 
     def __init__(self, memory: CacheBudget, list_parts: Callable[[V], Iterable[Part]]) -> None:

@@ -4,19 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
-from typing import Any, Generic, TypeVar
+from typing import Any
 from weakref import WeakValueDictionary
 
 from aurora_mysql.sql.caches.object_sizes import measure
-
-V = TypeVar("V")
 
 #: The memory of a `Shared`, with its slots here and in the budget.
 _OVERHEAD_BYTES = 500
 
 
 @dataclass(slots=True, weakref_slot=True, eq=False)
-class Shared(Generic[V]):
+class Shared[V]:
     """A value that nobody changes. It is a `Part` of each entry that uses it."""
 
     value: V
@@ -29,7 +27,7 @@ class SharedValues:
     def __init__(self) -> None:
         self._by_hash: WeakValueDictionary[int, Shared[Any]] = WeakValueDictionary()
 
-    def share(
+    def share[V](
         self, value: V, key: Hashable = None, *, parts: Sequence[Shared[Any]] = (), native_bytes: int = 0
     ) -> Shared[V]:
         """Return the common copy of `value`. An unhashable value needs a `key`, which is equal for equal values.

@@ -51,10 +51,10 @@ class BinaryLog(Protocol):
         """Delete the files before `to_file` (1373 if it is unknown), or those closed before a time."""
         ...
 
-    def list_events(self, ctx: SessionContext, file: str, position: int) -> AsyncGenerator[list[Row], None]:
+    def list_events(self, ctx: SessionContext, file: str, position: int) -> AsyncGenerator[list[Row]]:
         """Yield the rows of SHOW BINLOG EVENTS in batches. An empty `file` means the oldest."""
         ...
 
-    def dump(self, ctx: SessionContext, command: bytes) -> AsyncGenerator[list[bytes], None]:
+    def dump(self, ctx: SessionContext, command: bytes) -> AsyncGenerator[list[bytes]]:
         """Yield batches of the events that a dump command asks for. Raises 1236 if they are not available."""
         ...

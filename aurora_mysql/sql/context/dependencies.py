@@ -126,5 +126,5 @@ def _is_same(left: object, right: object) -> bool:
     if left is right:
         return True
     if isinstance(left, list | tuple) and isinstance(right, list | tuple):
-        return len(left) == len(right) and all(map(_is_same, left, right))
+        return len(left) == len(right) and all(map(_is_same, left, right, strict=False))
     return isinstance(left, str | int) and left == right

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Protocol, TypeVar, runtime_checkable
+from typing import TYPE_CHECKING, Protocol, runtime_checkable
 
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
 from aurora_mysql.catalog.model import Catalog
@@ -36,9 +36,6 @@ class Cyclic(Protocol):
 
     def break_cycles(self) -> None:
         """Break the reference cycles."""
-
-
-_Part = TypeVar("_Part", bound=Node | Cyclic)
 
 
 @dataclass
@@ -116,7 +113,7 @@ class PlanContext:
         """True if the bytes of the statement's string literals are not UTF-8."""
         return self.ctx.settings.character_set_connection in NON_UTF8_CODECS
 
-    def track_temporary(self, part: _Part) -> _Part:
+    def track_temporary[Part: Node | Cyclic](self, part: Part) -> Part:
         """Register a syntax tree or other object whose cycles are broken after planning, and return it."""
         if self.temporaries is not None:
             self.temporaries.append(part)

@@ -9,13 +9,11 @@ from __future__ import annotations
 import types
 from collections.abc import Awaitable, Callable, Coroutine, Generator, Sequence
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from aurora_mysql.core._native import StatementIdentity
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.context.session import SessionContext
-
-_T = TypeVar("_T")
 
 
 def encode_text(text: str) -> bytes:
@@ -37,26 +35,26 @@ def refuse_if_quarantined() -> None:
         )
 
 
-def run_as(statement: StatementIdentity | None, work: Coroutine[object, None, _T]) -> Awaitable[_T]:
+def run_as[T](statement: StatementIdentity | None, work: Coroutine[object, None, T]) -> Awaitable[T]:
     """Return `work` as a part of `statement`."""
     return work if statement is None else _run_steps(statement, work)
 
 
-def bind_to_running(job: Callable[..., _T]) -> Callable[..., _T]:
+def bind_to_running[T](job: Callable[..., T]) -> Callable[..., T]:
     """Return a job for another thread as a part of the statement that is running on this one."""
     statement = StatementIdentity.get_running()
     return job if statement is None else partial(statement.call, job)
 
 
 @types.coroutine
-def _run_steps(statement: StatementIdentity, work: Coroutine[object, None, _T]) -> Generator[object, None, _T]:
+def _run_steps[T](statement: StatementIdentity, work: Coroutine[object, None, T]) -> Generator[object, None, T]:
     step: Callable[[Any], object] = work.send
     argument: object = None
     while True:
         try:
             awaited = statement.call(step, argument)
         except StopIteration as stop:
-            result: _T = stop.value
+            result: T = stop.value
             return result
         finally:
             argument = None  # an exception's traceback holds this frame, which would make a cycle

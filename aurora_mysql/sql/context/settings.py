@@ -69,7 +69,7 @@ class SessionSettings:
     @staticmethod
     def from_variables(variables: Mapping[str, VariableValue]) -> SessionSettings:
         """Return the settings for a session's variables. A missing variable has its built-in default."""
-        return _intern(tuple(map(variables.get, SETTING_NAMES, _DEFAULTS)))
+        return _intern(tuple(map(variables.get, SETTING_NAMES, _DEFAULTS, strict=False)))
 
 
 _instances: WeakValueDictionary[tuple[object, ...], SessionSettings] = WeakValueDictionary()

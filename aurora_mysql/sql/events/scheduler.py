@@ -104,7 +104,7 @@ class _RecordingRunner:
         self._executor, self.services = executor, executor.services
         self.compile_function, self.programs = executor.compile_function, executor.programs
 
-    def try_call_dynamic(self, statement: Statement, caller: Variables) -> AsyncGenerator[ResultSet, None] | None:
+    def try_call_dynamic(self, statement: Statement, caller: Variables) -> AsyncGenerator[ResultSet] | None:
         return try_call_from_program(self, statement, caller)
 
     async def __call__(self, ctx: SessionContext, statement: Statement, tx: Transaction | None) -> Result:

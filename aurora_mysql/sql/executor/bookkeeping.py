@@ -78,7 +78,7 @@ async def track_statement(
 
 async def track_call(
     runner: ProgramRunner, ctx: SessionContext, statement: Statement, source: StatementSource
-) -> AsyncGenerator[Result, None]:
+) -> AsyncGenerator[Result]:
     """Yield the result sets of a procedure, then its OK."""
     runner.services.engine.collector.collect()  # counters and GTIDs must include every acknowledged commit
     runner.services.status["Com_call_procedure"] += 1

@@ -152,7 +152,7 @@ class Executor:
         """
         return self._runner.run_inner(ctx, statement, tx)
 
-    def try_call_dynamic(self, statement: Statement, caller: Variables) -> AsyncGenerator[ResultSet, None] | None:
+    def try_call_dynamic(self, statement: Statement, caller: Variables) -> AsyncGenerator[ResultSet] | None:
         return sql_prepare.try_call_from_program(self, statement, caller)
 
     def compile_function(self, node: Node, table: Table, ctx: SessionContext) -> RowFunction | None:

@@ -73,12 +73,12 @@ def bind_execute(ctx: SessionContext, statement: Statement) -> tuple[StatementSo
 
 def try_call_from_program(
     runner: ProgramRunner, statement: Statement, caller: Variables
-) -> AsyncGenerator[ResultSet, None] | None:
+) -> AsyncGenerator[ResultSet] | None:
     is_call = statement.type == "EXECUTE" and caller.tx is None and is_stored_call(caller.ctx, statement)
     return _call(runner, caller.ctx, statement) if is_call else None
 
 
-async def _call(runner: ProgramRunner, ctx: SessionContext, statement: Statement) -> AsyncGenerator[ResultSet, None]:
+async def _call(runner: ProgramRunner, ctx: SessionContext, statement: Statement) -> AsyncGenerator[ResultSet]:
     """Run a procedure's EXECUTE of a CALL, whose arguments can't name local variables."""
     source, bound = bind_execute(ctx, statement)
     with use_origin_of(source, runner.services.engine, ctx):

@@ -6,6 +6,7 @@ from typing import get_args
 
 from sqlglot import exp
 
+from aurora_mysql.sql.parse.trees import iter_children
 from aurora_mysql.sql.type_rules.operations import AggregateOperation, WindowOperation
 
 AGGREGATES = frozenset[str](get_args(AggregateOperation))
@@ -40,12 +41,12 @@ def contains_aggregate(*nodes: exp.Expression) -> bool:
         if type(node) is exp.Alias:
             pending.append(node.args["this"])
         elif isinstance(node, exp.Window):
-            pending += node.this.iter_expressions()
-            pending += [clause for clause in node.iter_expressions() if clause is not node.this]
+            pending += iter_children(node.this)
+            pending += [clause for clause in iter_children(node) if clause is not node.this]
         elif not isinstance(node, _WITHOUT_OWN_CALLS):
             if is_aggregate(node):
                 return True
-            pending += node.iter_expressions()
+            pending += iter_children(node)
     return False
 
 
@@ -55,5 +56,5 @@ def contains_window(*nodes: exp.Expression) -> bool:
         if isinstance(node, exp.Window):
             return True
         if not isinstance(node, _WITHOUT_OWN_CALLS):
-            pending += [node.args["this"]] if type(node) is exp.Alias else node.iter_expressions()
+            pending += [node.args["this"]] if type(node) is exp.Alias else iter_children(node)
     return False

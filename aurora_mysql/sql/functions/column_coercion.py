@@ -7,7 +7,7 @@ conversions happen inside the expression, through the internal calls ``_of_colum
 
 from __future__ import annotations
 
-from typing import Final, Literal, TypeVar
+from typing import Final, Literal
 
 from sqlglot import exp
 
@@ -21,7 +21,6 @@ from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.result_coercion import LARGE_STRING_TYPES, SIZED_STRING_TYPES, find_stored_kind
 from aurora_mysql.sql.type_rules.types import SqlType
 
-_Value = TypeVar("_Value")
 _Target = types.TypeKind | Literal["instant", "blob", "text"]
 
 #: The meta keys of the first two calls, for the value's column type and for the kind of the target column.
@@ -38,7 +37,7 @@ _NON_STRING_KINDS = types.NUMERIC | {"date", "datetime", "time"}
 _LITERALS = (exp.Literal, exp.Null, exp.Boolean, exp.HexString, exp.BitString, exp.Var)
 
 
-def _call(node: exp.Expression, key: MetaKey[_Value], annotation: _Value) -> exp.Expression:
+def _call[Value](node: exp.Expression, key: MetaKey[Value], annotation: Value) -> exp.Expression:
     call = exp.Anonymous(this=f"_{key.name}", expressions=[node.copy()])
     key.set(call, annotation)
     return call

@@ -25,7 +25,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import chain, cycle
-from typing import NamedTuple, ParamSpec, TypeVar
+from typing import NamedTuple
 
 from sqlglot import exp
 
@@ -71,10 +71,6 @@ class Conversion(NamedTuple):
 ByName = bool | tuple[str, ...]
 #: Derives the result type from the arguments.
 ReturnRule = Callable[[Sequence[Typed]], SqlType]
-
-_Rule = TypeVar("_Rule")
-_Body = TypeVar("_Body", bound=Callable[..., Value])
-_Fields = ParamSpec("_Fields")
 
 
 def string_like(sources: slice) -> ReturnRule:
@@ -215,7 +211,7 @@ class Function(ColumnRules):
             arity = (len(self.args) + len(self.rest), UNLIMITED) if self.rest else len(self.args)
         self.min_args, self.max_args = (arity, arity) if isinstance(arity, int) else arity
 
-    def __call__(self, body: _Body) -> _Body:
+    def __call__[Body: Callable[..., Value]](self, body: Body) -> Body:
         """Make the decorated function the Python body. Without an `sql` template, it is also the UDF `my_<name>`."""
         self.evaluate = body
         declared = list(inspect.signature(body).parameters.values())[: len(self.args)]
@@ -259,11 +255,11 @@ class Function(ColumnRules):
         return self.defaults[-missing:] if missing > 0 else ()
 
 
-class Rules(dict[str, _Rule]):
+class Rules[Rule](dict[str, Rule]):
     """Rules of one kind, by the names of their functions. `@rules("name", ...)` adds one."""
 
-    def __call__(self, *names: str) -> Callable[[_Rule], _Rule]:
-        def add(rule: _Rule) -> _Rule:
+    def __call__(self, *names: str) -> Callable[[Rule], Rule]:
+        def add(rule: Rule) -> Rule:
             assert self.keys().isdisjoint(names), f"{names} has two rules"
             self.update(dict.fromkeys(names, rule))
             return rule
@@ -276,10 +272,10 @@ FUNCTIONS: dict[str, Function] = {}
 SYNTAX_FUNCTIONS: dict[type[exp.Expression], Function] = {}
 
 
-def _add_registration(make: Callable[_Fields, Function]) -> Callable[_Fields, Function]:
+def _add_registration[**Fields](make: Callable[Fields, Function]) -> Callable[Fields, Function]:
     """Return a function with the typed parameters of `make`, which also registers the result."""
 
-    def register(*args: _Fields.args, **kwargs: _Fields.kwargs) -> Function:
+    def register(*args: Fields.args, **kwargs: Fields.kwargs) -> Function:
         function = make(*args, **kwargs)
         for name in function.names:
             assert name not in FUNCTIONS, f"{name} is defined twice"

@@ -5,15 +5,12 @@ Each key is declared beside the code that gives it its meaning. This module has 
 
 from __future__ import annotations
 
-from typing import Generic, TypeVar, overload
+from typing import overload
 
 from sqlglot import exp
 
-_Value = TypeVar("_Value")
-_Default = TypeVar("_Default")
 
-
-class MetaKey(Generic[_Value]):
+class MetaKey[Value]:
     """This names one annotation and its type. A copy of a node has deep copies of its annotations.
 
     The readers use `_meta`, because sqlglot's property creates a dictionary for each node that is asked.
@@ -29,27 +26,27 @@ class MetaKey(Generic[_Value]):
         return meta is not None and self.name in meta
 
     @overload
-    def get(self, node: exp.Expr) -> _Value | None: ...
+    def get(self, node: exp.Expr) -> Value | None: ...
 
     @overload
-    def get(self, node: exp.Expr, default: _Default) -> _Value | _Default: ...
+    def get[Default](self, node: exp.Expr, default: Default) -> Value | Default: ...
 
     def get(self, node: exp.Expr, default: object = None) -> object:
         meta = node._meta
         return default if meta is None else meta.get(self.name, default)
 
-    def read(self, node: exp.Expr) -> _Value:
+    def read(self, node: exp.Expr) -> Value:
         """Return the annotation, which the node must have."""
-        value: _Value = (node._meta or {})[self.name]
+        value: Value = (node._meta or {})[self.name]
         return value
 
-    def set(self, node: exp.Expr, value: _Value) -> None:
+    def set(self, node: exp.Expr, value: Value) -> None:
         if node._meta is None:
             node._meta = {}
         node._meta[self.name] = value
 
-    def pop(self, node: exp.Expr) -> _Value | None:
-        value: _Value | None = (node._meta or {}).pop(self.name, None)
+    def pop(self, node: exp.Expr) -> Value | None:
+        value: Value | None = (node._meta or {}).pop(self.name, None)
         return value
 
 

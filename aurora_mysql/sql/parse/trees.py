@@ -5,7 +5,8 @@ Planning visits each tree several times. These loops do what sqlglot's methods d
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection, Iterator
+from typing import cast
 
 from sqlglot import exp
 
@@ -13,6 +14,9 @@ from aurora_mysql.sql.parse.meta_keys import PARAM
 
 #: Outside parsing and binding, a node is only passed on.
 Node = exp.Expression
+
+#: sqlglot declares the children as `Expr`, of which only `Expression` has instances.
+iter_children = cast("Callable[[exp.Expression], Iterator[exp.Expression]]", exp.Expression.iter_expressions)
 
 
 def list_nodes(root: exp.Expression) -> list[exp.Expression]:

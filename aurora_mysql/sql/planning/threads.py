@@ -14,15 +14,13 @@ import sys
 import threading
 from collections import deque
 from collections.abc import Callable
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.engine.time_slice import ensure_task
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.util.recursion_limit import stack_overrun_error
 from aurora_mysql.util.threads import NoThreadError, start_thread
-
-_Result = TypeVar("_Result")
 
 #: More threads would only compete for the GIL.
 _MAX_THREADS = 2
@@ -63,7 +61,7 @@ class PlanningThreads:
         self._waiting: deque[_Job[Any]] = deque()
         self._running = self._running_chars = 0
 
-    async def run(self, ctx: Interruptible, chars: int, work: Callable[[], _Result]) -> _Result:
+    async def run[Result](self, ctx: Interruptible, chars: int, work: Callable[[], Result]) -> Result:
         """Run `work` on SQL text of length `chars` in a thread and return its result. It must not modify shared state.
 
         Raises:
@@ -100,20 +98,20 @@ class PlanningThreads:
                     self._running_chars += job.chars
             self._waiting.popleft()
 
-    def _on_job_done(self, job: _Job[_Result]) -> None:
+    def _on_job_done[Result](self, job: _Job[Result]) -> None:
         self._running -= 1
         self._running_chars -= job.chars
         self._start_waiting()
 
 
-class _Job(Generic[_Result]):
+class _Job[Result]:
     """One planning job. An interrupt fails `future` immediately; `ended` runs on the loop once the thread is free."""
 
-    def __init__(self, work: Callable[[], _Result], chars: int, ended: Callable[[_Job[_Result]], None]) -> None:
+    def __init__(self, work: Callable[[], Result], chars: int, ended: Callable[[_Job[Result]], None]) -> None:
         self.chars = chars
         self._work, self._ended = work, ended
         self._loop = asyncio.get_running_loop()
-        self.future: asyncio.Future[_Result] = self._loop.create_future()
+        self.future: asyncio.Future[Result] = self._loop.create_future()
         self._lock = threading.Lock()
         #: The id of the thread while it runs the job, otherwise 0.
         self._thread = 0
@@ -142,7 +140,7 @@ class _Job(Generic[_Result]):
 
     def run(self) -> None:
         """Run the job on the planning thread."""
-        results: list[_Result] = []
+        results: list[Result] = []
         error: BaseException | None = None
         _thread_state.job = self
         try:
@@ -154,7 +152,7 @@ class _Job(Generic[_Result]):
         with contextlib.suppress(RuntimeError):  # the loop is closed because the instance is stopping
             self._loop.call_soon_threadsafe(self._deliver, results, error)
 
-    def _work_into(self, results: list[_Result]) -> BaseException | None:
+    def _work_into(self, results: list[Result]) -> BaseException | None:
         with self._lock:
             self._thread = threading.get_ident()
         if self._interrupted:
@@ -172,7 +170,7 @@ class _Job(Generic[_Result]):
         with self._lock:
             self._thread = 0
 
-    def _deliver(self, results: list[_Result], error: BaseException | None) -> None:
+    def _deliver(self, results: list[Result], error: BaseException | None) -> None:
         if not self.future.done():
             if error is not None:
                 self.future.set_exception(stack_overrun_error() if isinstance(error, RecursionError) else error)

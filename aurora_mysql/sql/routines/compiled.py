@@ -88,7 +88,7 @@ class ProgramRunner(RunInner, Protocol):
     @property
     def programs(self) -> ProgramCompiler: ...
 
-    def try_call_dynamic(self, statement: Statement, caller: Variables) -> AsyncGenerator[ResultSet, None] | None:
+    def try_call_dynamic(self, statement: Statement, caller: Variables) -> AsyncGenerator[ResultSet] | None:
         """Return the results if `statement` is the EXECUTE of a stored procedure's CALL."""
 
 

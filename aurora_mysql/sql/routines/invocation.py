@@ -93,7 +93,7 @@ class Invocation(Variables):
         count = self.frame.unhandled_count
         return self.ctx.warnings[-count:] if count else ()
 
-    async def run(self) -> AsyncGenerator[ResultSet, None]:
+    async def run(self) -> AsyncGenerator[ResultSet]:
         """Yield the program's result sets, each of which the caller must consume first. Raises any unhandled error."""
         while (kind := await self._run_until_declined()) is not None:
             position = self.frame.position
@@ -223,7 +223,7 @@ class Invocation(Variables):
             raise
         self.assign_name((row, task.name), value)
 
-    async def _run_sql(self, task: Sql, *, is_typed: bool) -> AsyncGenerator[ResultSet, None]:
+    async def _run_sql(self, task: Sql, *, is_typed: bool) -> AsyncGenerator[ResultSet]:
         """Run a statement. A query that `is_typed` uses its step's plan, so its columns are the same as in the core."""
         ctx, statement = self.ctx, select_instants(task.statement, self.names, self.ctx.settings)
         dynamic = self.runner.try_call_dynamic(statement, self)
@@ -313,7 +313,7 @@ def _describe_type(one: ResultColumn) -> Hashable:
     return one.type_code, one.flags, one.decimals, one.byte_codec, bool(one.members), one.source_collation
 
 
-async def call(runner: ProgramRunner, statement: Statement, caller: Variables) -> AsyncGenerator[ResultSet, None]:
+async def call(runner: ProgramRunner, statement: Statement, caller: Variables) -> AsyncGenerator[ResultSet]:
     """Run a procedure, and yield its result sets.
 
     Raises:

@@ -120,7 +120,7 @@ def _start_stream(run: RowRun, general: ReadPlan, result: EncodedResult) -> None
     result.rows = ClosingStream(generate(), release)
 
 
-async def _read_rest(run: RowRun, general: ReadPlan, result: EncodedResult, sent: int) -> AsyncGenerator[Batch, None]:
+async def _read_rest(run: RowRun, general: ReadPlan, result: EncodedResult, sent: int) -> AsyncGenerator[Batch]:
     try:
         while not run.execution.is_finished:
             await run.advance()

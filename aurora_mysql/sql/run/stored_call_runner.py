@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
-from typing import TypeVar
 
 import duckdb
 
@@ -19,8 +18,6 @@ from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.run.row_runner import try_run
 from aurora_mysql.sql.udf.stored_calls import CallResults
-
-_R = TypeVar("_R")
 
 
 class StoredCallRunner:
@@ -47,7 +44,7 @@ class StoredCallRunner:
         finally:
             self._ctx.statement.stored_calls = outer
 
-    async def run_until_resolved(self, params: Sequence[Value], run: Callable[[list[Value]], Awaitable[_R]]) -> _R:
+    async def run_until_resolved[R](self, params: Sequence[Value], run: Callable[[list[Value]], Awaitable[R]]) -> R:
         """Call `run` with the bound values until no call result is missing, and return its last result.
 
         Raises:

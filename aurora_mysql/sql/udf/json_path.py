@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Iterable
-from typing import Any, TypeGuard, TypeVar
+from typing import Any, TypeGuard
 
 from aurora_mysql.catalog.values.value_types import JsonNode
 from aurora_mysql.errors import ER, mysql_error
@@ -29,8 +29,6 @@ _MAX_INDEX = 2**32
 SimpleStep = str | int
 #: A simple step, one of the three wildcards, or ("to", first, last).
 Step = SimpleStep | tuple[str] | tuple[str, int, int]
-#: Identifies a value's position in a document.
-_Place = TypeVar("_Place")
 
 
 @bounded_cache(calls=2048, items=1_000_000)
@@ -131,20 +129,20 @@ def _matches_itself(value: JsonNode, step: Step) -> bool:
     return not isinstance(value, list) and bool(_indexes(step, 1))
 
 
-def _walk(
-    found: dict[_Place, JsonNode],
+def _walk[Place](
+    found: dict[Place, JsonNode],
     steps: tuple[Step, ...],
-    locate: Callable[[_Place, JsonNode, SimpleStep], _Place],
+    locate: Callable[[Place, JsonNode, SimpleStep], Place],
     *,
     wraps_values: bool,
-) -> dict[_Place, JsonNode]:
+) -> dict[Place, JsonNode]:
     """Return the matches of `steps` by their places. ``**`` can reach a place in exponentially many ways.
 
     `locate` gives the place of a child from its parent's place, its parent and its key. With `wraps_values`, an index
     takes any other value for an array of one item.
     """
     for step in steps:
-        matches: dict[_Place, JsonNode] = {}
+        matches: dict[Place, JsonNode] = {}
         pending = list(reversed(found.items()))
         while pending:
             place, value = pending.pop()

@@ -9,7 +9,6 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 from functools import cache, partial
-from typing import TypeVar
 
 import duckdb
 from duckdb import sqltypes
@@ -19,13 +18,12 @@ from aurora_mysql.sql.result import Value
 
 #: The parameter types and the result type of its registration say what a function takes and returns.
 Udf = Callable[..., Value]
-_F = TypeVar("_F", bound=Udf)
 
 #: (name, function, parameter types or None if variadic, result type, receives NULLs, volatile, vectorized)
 FUNCTIONS: list[tuple[str, Udf, list[str] | None, str, bool, bool, bool]] = []
 
 
-def udf(
+def udf[F: Udf](
     name: str,
     parameters: list[str] | None,
     result: str,
@@ -33,14 +31,14 @@ def udf(
     nulls: bool = False,
     volatile: bool = False,
     vectorized: bool = False,
-) -> Callable[[_F], _F]:
+) -> Callable[[F], F]:
     """Register the decorated function as a UDF. Without `nulls`, a NULL argument makes the result NULL.
 
     A `volatile` UDF is called exactly for the rows that need it, even if its arguments are constants. A
     `vectorized` one gets Arrow columns of about 2,000 rows.
     """
 
-    def register(function: _F) -> _F:
+    def register(function: F) -> F:
         FUNCTIONS.append((name, function, parameters, result, nulls, volatile, vectorized))
         return function
 

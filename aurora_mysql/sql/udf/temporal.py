@@ -13,7 +13,6 @@ import zoneinfo
 from dataclasses import replace
 from decimal import Decimal
 from functools import cache, lru_cache
-from typing import TypeVar
 
 from aurora_mysql.catalog.values.temporal_parser import (
     MAX_TIME,
@@ -32,8 +31,6 @@ from aurora_mysql.sql.udf.registry import udf
 from aurora_mysql.sql.udf.temporal_text import read_datetime, read_moment, read_time
 
 _MICRO = dt.timedelta(microseconds=1)
-#: A datetime, or a zero date as DuckDB or the row executor passes it.
-_Moment = TypeVar("_Moment", bound=dt.datetime | str | ZeroDate)
 
 
 def warn_invalid_datetime(warn: int, value: object) -> None:
@@ -285,7 +282,9 @@ def _list_zone_names() -> dict[str, str]:
 
 
 @udf("my_convert_tz", ["TIMESTAMP", "VARCHAR", "VARCHAR"], "TIMESTAMP")
-def convert_zone(timestamp: _Moment, source: str, target: str) -> _Moment | dt.datetime | None:
+def convert_zone[Moment: dt.datetime | str | ZeroDate](
+    timestamp: Moment, source: str, target: str
+) -> Moment | dt.datetime | None:
     if not isinstance(timestamp, dt.datetime):
         return timestamp  # A zero date is the same in every zone.
     from_zone, to_zone = zone(source), zone(target)

@@ -12,7 +12,7 @@ import time
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import asdict, dataclass, fields
-from typing import Any, TypeVar
+from typing import Any
 
 from aurora_mysql.errors import StorageError
 from aurora_mysql.storage.checkpoints.location import ChunkLocation
@@ -25,7 +25,6 @@ from aurora_mysql.util.lsn import Lsn
 
 log = logging.getLogger(__name__)
 
-_T = TypeVar("_T")
 
 _DIRECTORY = "location"
 _SUMMARY_KEY, _SCRUB_KEY = f"{_DIRECTORY}/summary.json", f"{_DIRECTORY}/scrub.json"
@@ -148,12 +147,12 @@ class BucketRecord:
         data = json.dumps({"written_us": written_us, "values": values}).encode()
         self._require_quorum(lambda zone: zone.write(key, data))
 
-    def _require_quorum(self, request: Callable[[BlobStore], _T]) -> list[_T]:
+    def _require_quorum[T](self, request: Callable[[BlobStore], T]) -> list[T]:
         if len(answers := self._ask_zones(request)) < write_quorum(self._location.zones):
             raise StorageError(f"only {len(answers)} zones can keep the record of the bucket")
         return answers
 
-    def _ask_zones(self, request: Callable[[BlobStore], _T]) -> list[_T]:
+    def _ask_zones[T](self, request: Callable[[BlobStore], T]) -> list[T]:
         answers = []
         for zone in self._location.zones:
             try:

@@ -17,7 +17,6 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TypeVar
 
 from aurora_mysql.errors import ChunkUnavailableError, StorageError
 from aurora_mysql.storage.chunks.blob_store import DAMAGED_SUFFIX, BlobStore, log_level_for, mark_object, write_quorum
@@ -39,9 +38,6 @@ log = logging.getLogger(__name__)
 CHUNKS_DIRECTORY = "chunks"
 #: A request for one chunk costs about as much as this many names of a listing.
 _LISTED_PER_REQUEST = 100
-
-T = TypeVar("T")
-R = TypeVar("R")
 
 
 @dataclass(slots=True)
@@ -102,16 +98,16 @@ class ChunkStore:
         Unless it `is_checked`, the range comes from the nearest store that has it, and the caller must detect damage.
         """
         start, key, stores = PART_OFFSET + offset, to_object_key(name), list(self._stores)
-        failed: list[BlobStore] = []
+        failed: list[str] = []
         for store in () if is_checked else self._list_sources(stores):
             try:
                 if (data := store.read_range(key, start, size_bytes)) is not None:
                     return data
             except OSError as error:
                 log.debug("chunk not read in %s: %s", store, error)
-                failed.append(store)
+                failed.append(str(error))
         if failed and not self._has_left(stores):
-            raise ChunkUnavailableError(f"chunk {name} can't be read from {', '.join(map(str, failed))}")
+            raise ChunkUnavailableError(f"a block of the row store can't be read: {'; '.join(failed)}")
         return self.get_packed(name)[start : start + size_bytes]
 
     def _list_sources(self, stores: Sequence[BlobStore]) -> Iterator[BlobStore]:
@@ -202,7 +198,7 @@ class ChunkStore:
         stores = filter(None, (*source._stores, source._find_origin()))
         return all(list(self._map_ordered(try_copy, names, max(store.concurrency for store in stores))))
 
-    def _map_ordered(self, work: Callable[[T], R], items: Iterable[T], min_threads: int = 1) -> Iterator[R]:
+    def _map_ordered[T, R](self, work: Callable[[T], R], items: Iterable[T], min_threads: int = 1) -> Iterator[R]:
         return map_ordered(work, items, max(min_threads, *(store.concurrency for store in self._stores)))
 
     def _store(self, name: str, pack: Callable[[], bytes], *, must_write: bool = False) -> None:
@@ -361,7 +357,7 @@ class ChunkStore:
         return removed
 
 
-def map_ordered(work: Callable[[T], R], items: Iterable[T], threads: int) -> Iterator[R]:
+def map_ordered[T, R](work: Callable[[T], R], items: Iterable[T], threads: int) -> Iterator[R]:
     """Map `work` over `items` on a thread pool, in order, with at most two items in flight per thread."""
     if threads == 1:
         yield from map(work, items)

@@ -8,12 +8,9 @@ import threading
 import time
 from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from aurora_mysql.util.threads import start_thread
-
-T = TypeVar("T")
-R = TypeVar("R")
 
 
 class Worker(Protocol):
@@ -49,7 +46,9 @@ class Runtime(Protocol):
     def signal(self) -> Signal: ...
     def wakeup_event(self) -> WakeupEvent: ...
     def spawn(self, work: Callable[[], None], name: str) -> Worker: ...
-    def run_all(self, work: Callable[[T], R | None], items: Iterable[T], enough: int, grace_s: float) -> list[R | None]:
+    def run_all[T, R](
+        self, work: Callable[[T], R | None], items: Iterable[T], enough: int, grace_s: float
+    ) -> list[R | None]:
         """Run `work` on all items concurrently and return the results. Raise the first error.
 
         Return when all have finished, or when `enough` results are not None and `grace_s` has passed. Unfinished calls
@@ -64,7 +63,7 @@ class Runtime(Protocol):
     def sleep(self, seconds: float) -> None: ...
 
 
-class ResultCollector(Generic[R]):
+class ResultCollector[R]:
     """Collects the results of `Runtime.run_all` and decides when to stop waiting."""
 
     def __init__(self, enough: int) -> None:
@@ -124,7 +123,9 @@ class ThreadRuntime:
     def spawn(self, work: Callable[[], None], name: str) -> Worker:
         return start_thread(work, name)
 
-    def run_all(self, work: Callable[[T], R | None], items: Iterable[T], enough: int, grace_s: float) -> list[R | None]:
+    def run_all[T, R](
+        self, work: Callable[[T], R | None], items: Iterable[T], enough: int, grace_s: float
+    ) -> list[R | None]:
         collector: ResultCollector[R] = ResultCollector(enough)
         change = threading.Condition()
 

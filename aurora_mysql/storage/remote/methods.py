@@ -7,18 +7,13 @@ machines of other releases speak too. A list arrives as a tuple. Nothing is vali
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Concatenate, Generic, NamedTuple, Never, ParamSpec, Protocol, TypeVar
+from typing import Concatenate, NamedTuple, Never, Protocol
 
 from aurora_mysql.storage.chunks.gc_lock import LockKind
 from aurora_mysql.storage.copies.format import Fence
 from aurora_mysql.storage.copies.segment import SegmentName
 from aurora_mysql.storage.quorum.epochs import EpochHistory
 from aurora_mysql.util.lsn import Lsn
-
-P = ParamSpec("P")
-R = TypeVar("R")
-R_co = TypeVar("R_co", covariant=True)
-T = TypeVar("T")
 
 #: A copy's id, zone, path on its machine and cluster id, and the random id of the client.
 CopyAddress = tuple[int, str, str, str | None, bytes]
@@ -30,14 +25,14 @@ JournalSettings = tuple[int, float, int, float]
 StreamAddress = tuple[int, int]
 
 
-class Call(NamedTuple, Generic[R_co]):
-    """One request, whose result has the type `R_co`."""
+class Call[R](NamedTuple):
+    """One request, whose result has the type `R`."""
 
     method: str
     arguments: Sequence[object]
 
 
-class RemoteMethod(Generic[P, R]):
+class RemoteMethod[**P, R]:
     """A declared request, with the parameters `P` and the result `R`. Use it as the declaration's decorator."""
 
     def __init__(self, declaration: Callable[Concatenate[Never, P], R]) -> None:
@@ -51,7 +46,7 @@ class RemoteMethod(Generic[P, R]):
         """Return the entry of a table of handlers."""
         return self.name, handler
 
-    def bind_unbound(
+    def bind_unbound[T](
         self, handler: Callable[Concatenate[T, P], R]
     ) -> tuple[str, Callable[Concatenate[T, ...], object]]:
         """Return the entry for a handler that takes the object on which it works before the request's arguments."""
@@ -190,11 +185,11 @@ class CopyRpc(Protocol):
     def check_end(self, fence: Fence, /) -> None: ...
 
 
-def address_copy(address: CopyAddress, generation: int, call: Call[R]) -> Call[R]:
+def address_copy[R](address: CopyAddress, generation: int, call: Call[R]) -> Call[R]:
     """Wrap a request of `CopyRpc` for the service. remote_copy.py explains `generation`."""
     return Call(*StorageRpc.copy(address, generation, call.method, call.arguments))
 
 
-def address_zone(zone: str, call: Call[R]) -> Call[R]:
+def address_zone[R](zone: str, call: Call[R]) -> Call[R]:
     """Wrap a request of `BlobRpc` for the service."""
     return Call(*StorageRpc.place(zone, call.method, *call.arguments))

@@ -18,7 +18,7 @@ from aurora_mysql.storage.io.disk import Disk
 from aurora_mysql.storage.io.faults import FaultyDisk
 from aurora_mysql.storage.quorum.epochs import EpochHistory
 from aurora_mysql.storage.quorum.layout import CopyLayout, Record
-from aurora_mysql.storage.remote.methods import Call, CopyRpc, R, StreamAddress, address_copy
+from aurora_mysql.storage.remote.methods import Call, CopyRpc, StreamAddress, address_copy
 from aurora_mysql.storage.remote.wire import Connection, Link, UnreachableError, call_remote
 from aurora_mysql.util.discarded import Discarded
 from aurora_mysql.util.lsn import Lsn
@@ -41,7 +41,7 @@ class RemoteCopy:
         self.link = link
         self._generation = 0
 
-    def _call(self, call: Call[R], on: Connection | None = None) -> R:
+    def _call[R](self, call: Call[R], on: Connection | None = None) -> R:
         if self._faults is not None:
             self._faults.inject(self.path)
         generation = self._generation

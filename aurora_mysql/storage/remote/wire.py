@@ -16,7 +16,7 @@ from aurora_mysql.storage.copies.copy_directory import MissingCopyError
 from aurora_mysql.storage.copies.format import Fence, decode_history, encode_history
 from aurora_mysql.storage.copies.segment import SegmentName
 from aurora_mysql.storage.quorum.epochs import EpochHistory
-from aurora_mysql.storage.remote.methods import Call, JournalSettings, R
+from aurora_mysql.storage.remote.methods import Call, JournalSettings
 
 _FENCE, _HISTORY, _SEGMENT = range(1, 4)
 #: Most specific first. These errors are sent by class name, so the classes must not be renamed.
@@ -70,13 +70,13 @@ def encode_request(call: Call[object]) -> bytes:
     return pack((call.method, call.arguments))
 
 
-def call_remote(channel: Link | Connection, call: Call[R]) -> R:
+def call_remote[R](channel: Link | Connection, call: Call[R]) -> R:
     """Send a request to the service and return its result. Raises the service's error, or UnreachableError."""
     result: R = decode_response(channel.exchange(encode_request(call)))
     return result
 
 
-def call_with_timeout(channel: Link | Connection, call: Call[R], timeout_s: float | None) -> R:
+def call_with_timeout[R](channel: Link | Connection, call: Call[R], timeout_s: float | None) -> R:
     """Do what :func:`call_remote` does, with `timeout_s` instead of the channel's timeout. None means no limit."""
     result: R = decode_response(channel.exchange(encode_request(call), timeout_s))
     return result

@@ -10,7 +10,7 @@ import contextlib
 import logging
 from abc import ABC, abstractmethod
 from contextlib import AbstractContextManager
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from aurora_mysql.core._native import CopyProgress, VolumeLog
 from aurora_mysql.errors import CorruptRecordError, FencedError, StorageError, VolumeFormatError
@@ -69,10 +69,7 @@ class CopyOwner(Protocol):
     def join(self, writer: MemberWriter, scl: Lsn) -> bool: ...
 
 
-C = TypeVar("C", LocalCopy, RemoteCopy)
-
-
-class CopyWriter(ABC, Generic[C]):
+class CopyWriter[C: (LocalCopy, RemoteCopy)](ABC):
     """Writes one copy, with one thread of its own.
 
     Invariant: a batch is acknowledged only if, after its sync, the fence is still this writer's.

@@ -6,7 +6,7 @@ import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from aurora_mysql.errors import FencedError, QuorumLostError, StorageError, VolumeFormatError
 from aurora_mysql.storage.copies.format import Fence
@@ -54,10 +54,6 @@ class _CopyProbe:
 class _Answer(Protocol):
     @property
     def history(self) -> EpochHistory | None: ...
-
-
-A = TypeVar("A", bound=_Answer)
-T = TypeVar("T")
 
 
 class Takeover:
@@ -127,7 +123,7 @@ class Takeover:
                 raise self._refused[location]
         return locations
 
-    def _visit_all(self, start: Sequence[CopyLayout], work: Callable[[Copy], A]) -> dict[CopyLayout, A]:
+    def _visit_all[A: _Answer](self, start: Sequence[CopyLayout], work: Callable[[Copy], A]) -> dict[CopyLayout, A]:
         """Run `work` on the copies at `start` and, transitively, on all copies that their histories name."""
         answers: dict[CopyLayout, A] = {}
         visited: set[CopyLayout] = set()
@@ -146,7 +142,7 @@ class Takeover:
             locations, enough = [location for location in dict.fromkeys(named) if location not in visited], 0
         return answers
 
-    def _try_visit(self, copy: Copy, work: Callable[[Copy], A]) -> tuple[Copy, A] | None:
+    def _try_visit[A: _Answer](self, copy: Copy, work: Callable[[Copy], A]) -> tuple[Copy, A] | None:
         try:
             return copy, work(copy)
         except VolumeFormatError as error:
@@ -157,7 +153,7 @@ class Takeover:
             self._failures[copy.layout] = error
         return None
 
-    def _run_all(self, work: Callable[[Copy], T | None], copies: Sequence[Copy], enough: int) -> list[T]:
+    def _run_all[T](self, work: Callable[[Copy], T | None], copies: Sequence[Copy], enough: int) -> list[T]:
         """Run `work` concurrently. Return all answers, or at least `enough` once the grace period is over."""
         return [answer for answer in self._runtime.run_all(work, copies, enough, _GRACE_S) if answer is not None]
 

@@ -124,7 +124,7 @@ def _format_cells(summary: Summary) -> Iterator[str]:
 
 
 def _format_row(label: str, cells: Sequence[str]) -> str:
-    return "  ".join([label.ljust(14), *map(str.rjust, cells, _WIDTHS)])
+    return "  ".join([label.ljust(14), *map(str.rjust, cells, _WIDTHS, strict=False)])
 
 
 def format_differences(results: Sequence[PhaseResult], limit: int) -> Iterator[str]:

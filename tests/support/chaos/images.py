@@ -15,7 +15,6 @@ from collections import Counter
 from collections.abc import Callable
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
-from typing import TypeVar
 
 import pymysql
 
@@ -26,8 +25,6 @@ from tests.support.chaos.testbed import Testbed
 from tests.support.cluster import Cluster, ask_process, wait_for
 from tests.support.machines.drill import get_clock
 from tests.support.machines.fleet import Host
-
-T = TypeVar("T")
 
 #: A backtrack ends the open snapshots with 1412.
 _RETRIED_ERRORS = (1053, 1290, 1412, 1836, 2003, 2006, 2013)
@@ -223,11 +220,11 @@ class ImageEvents:
                 with self._fleet.network.inside(host.number), suppress(ControlError, FileNotFoundError):
                     ask_process(host.data_dir, path.name, "checkpoint", self._testbed.timeout_s)
 
-    def _run_on_writer(self, work: Callable[[pymysql.Connection], T]) -> T:
+    def _run_on_writer[T](self, work: Callable[[pymysql.Connection], T]) -> T:
         host = next(host for host in self._testbed.hosts if host not in self._stopped)
         return wait_for(lambda: self._try_session(host, "cluster", work), self._testbed.timeout_s, "the writer")[0]
 
-    def _try_session(self, host: Host, endpoint: str, work: Callable[[pymysql.Connection], T]) -> list[T]:
+    def _try_session[T](self, host: Host, endpoint: str, work: Callable[[pymysql.Connection], T]) -> list[T]:
         try:
             with self._testbed.connect(host, endpoint) as session:
                 return [work(session)]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any, NotRequired, TypedDict, TypeVar
+from typing import Any, NotRequired, TypedDict
 
 import msgpack
 import zstandard
@@ -18,8 +18,6 @@ _MAGIC = b"AMSHAPE1"
 _PURPOSE = "statement shapes"
 #: Surrogates in a statement's text hold binary data.
 _UNICODE_ERRORS = "surrogatepass"
-
-_T = TypeVar("_T")
 
 
 class _ShapeDocument(TypedDict):
@@ -123,7 +121,7 @@ def _from_document(stored: _ShapeDocument, sessions: dict[SessionKind, SessionKi
     )
 
 
-def _expect(value: Any, kind: type[_T]) -> _T:
+def _expect[T](value: Any, kind: type[T]) -> T:
     if not isinstance(value, kind):
         raise TypeError(kind)
     return value

@@ -7,7 +7,7 @@ import time
 import uuid
 from collections.abc import Callable, Iterable
 from dataclasses import replace
-from typing import Final, TypeVar
+from typing import Final
 
 from aurora_mysql.cluster.state.config import MAX_READERS
 from aurora_mysql.cluster.supervisor.auto_scaler import read_rules as read_configured_rules
@@ -50,9 +50,6 @@ _ROLE = (
 _MAX_POLICY_NAME_CHARS, _MAX_ARN_CHARS, _MAX_COOLDOWN_S = 256, 1600, 2**31 - 1
 
 
-R = TypeVar("R", bound=ScaledResource)
-
-
 def _to_cluster(resource_id: str) -> str:
     return resource_id.lower().removeprefix("cluster:")
 
@@ -78,7 +75,9 @@ def _require_target(document: Document, params: Params) -> TargetRecord:
     return target
 
 
-def _select_page(params: Params, member: str, items: Iterable[R], key: Callable[[R], SortKey]) -> Params:
+def _select_page[R: ScaledResource](
+    params: Params, member: str, items: Iterable[R], key: Callable[[R], SortKey]
+) -> Params:
     """Return one page of the items that match the request's namespace, dimension and resources."""
     resource_ids = params.get("ResourceIds") or ([params["ResourceId"]] if params.get("ResourceId") else [])
     wanted = {resource_id.lower() for resource_id in resource_ids}

@@ -10,7 +10,6 @@ import time
 from collections.abc import Callable
 from concurrent.futures import CancelledError, ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
-from typing import TypeVar
 
 from aurora_mysql.backup.placement import UnplacedTimeError
 from aurora_mysql.backup.times import Position, format_instant
@@ -39,7 +38,6 @@ from aurora_mysql.util.lsn import Lsn
 
 log = logging.getLogger(__name__)
 
-T = TypeVar("T")
 
 _MAX_PARALLEL_COPIES = 4
 _POSITION_TIMEOUT_S = 2.0
@@ -168,7 +166,7 @@ class CopyThreads:
     def __init__(self, _: Manager) -> None:
         self._pool = ThreadPoolExecutor(_MAX_PARALLEL_COPIES, thread_name_prefix="backups")
 
-    async def run(self, work: Callable[[OnProgress], T]) -> T:
+    async def run[T](self, work: Callable[[OnProgress], T]) -> T:
         """Run `work`. A caller that is cancelled waits until the work has ended after its current chunk."""
         cancelled = threading.Event()
 

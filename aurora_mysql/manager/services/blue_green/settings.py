@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Mapping
-from typing import TypeVar, cast
+from typing import cast
 
 from aurora_mysql.manager.core.tags import add_tags, get_tags_by_arn, remove_tags
 from aurora_mysql.manager.services.blue_green import records
@@ -21,7 +21,6 @@ from aurora_mysql.manager.tables.clusters import ClusterIdentity, ClusterRecord,
 from aurora_mysql.manager.tables.deployments import Deployment, Member
 from aurora_mysql.manager.tables.document import Document, list_fields
 
-T = TypeVar("T")
 Record = ClusterRecord | InstanceRecord
 
 _TAG = "Tag "
@@ -35,7 +34,7 @@ _OWN_ATTRIBUTES = {
 _CARRIED_PENDING = ("EnableIAMDatabaseAuthentication", "DBInstanceClass")
 
 
-def list_newer(baseline: Mapping[str, T] | None, blue: Mapping[str, T], green: Mapping[str, T]) -> list[str]:
+def list_newer[T](baseline: Mapping[str, T] | None, blue: Mapping[str, T], green: Mapping[str, T]) -> list[str]:
     """Return the names that only blue has changed. A deployment that an earlier release created has no baseline."""
     if baseline is None:
         return []
@@ -46,7 +45,7 @@ def list_different(blue: Mapping[str, object], green: Mapping[str, object]) -> l
     return sorted(name for name in {*blue, *green} if blue.get(name) != green.get(name))
 
 
-def advance_baseline(baseline: Mapping[str, T], blue: Mapping[str, T], green: Mapping[str, T]) -> dict[str, T]:
+def advance_baseline[T](baseline: Mapping[str, T], blue: Mapping[str, T], green: Mapping[str, T]) -> dict[str, T]:
     """Return the baseline with the values on which both sides now agree."""
     different = list_different(blue, green)
     agreed = {name: value for name, value in blue.items() if name not in different}

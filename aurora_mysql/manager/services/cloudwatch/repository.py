@@ -9,7 +9,6 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from typing import TypeVar
 
 from aurora_mysql.cluster.process.measurement import Measurement
 from aurora_mysql.cluster.process.rpc import ControlError
@@ -33,7 +32,6 @@ from aurora_mysql.manager.tables.monitoring import MetricSelector
 
 log = logging.getLogger(__name__)
 
-T = TypeVar("T")
 INSTANCE, CLUSTER, ROLE = "DBInstanceIdentifier", "DBClusterIdentifier", "Role"
 _MEASURE_TIMEOUT_S = 3.0
 _SUFFIX = ".sqlite"
@@ -127,7 +125,7 @@ class MetricRepository:
         arguments = metric["MetricName"], wanted.get(INSTANCE), wanted.get(ROLE), periods
         return await self._query(partial(_read_all, [self.get_history(cluster) for cluster in clusters], *arguments))
 
-    async def _query(self, function: Callable[[], T]) -> T:
+    async def _query[T](self, function: Callable[[], T]) -> T:
         try:
             return await asyncio.get_running_loop().run_in_executor(self._query_thread, function)
         except (sqlite3.Error, OSError) as error:

@@ -8,7 +8,6 @@ import secrets
 from collections import Counter
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import TypeVar
 
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
@@ -21,7 +20,6 @@ from aurora_mysql.session.routing.routes import Routes, Target
 
 log = logging.getLogger(__name__)
 
-T = TypeVar("T")
 
 STATEMENT_TIMEOUT_S, IDLE_TIMEOUT_S, MAX_SESSION_S = 45.0, 180.0, 86_400.0
 #: Limits for one cluster. All clusters together may use twice as much, which leaves half of the manager's running
@@ -85,7 +83,7 @@ class Sessions:
         self._start_idle_timer(session)
         return session.id
 
-    async def run(
+    async def run[T](
         self,
         login: Login,
         transaction_id: str | None,
@@ -120,7 +118,7 @@ class Sessions:
             await asyncio.wait((task,))
         raise _make_timeout_error(session)
 
-    def _finish(self, task: asyncio.Task[T], session: Session, *, ends_transaction: bool) -> None:
+    def _finish[T](self, task: asyncio.Task[T], session: Session, *, ends_transaction: bool) -> None:
         self._tasks.discard(task)
         self._running.release(session.login)
         session.is_busy = False
@@ -161,7 +159,7 @@ class Sessions:
         session.client.close()
 
 
-async def _run_until_deadline(session: Session, work: Callable[[SqlClient], Awaitable[T]]) -> T:
+async def _run_until_deadline[T](session: Session, work: Callable[[SqlClient], Awaitable[T]]) -> T:
     try:
         async with asyncio.timeout_at(session.deadline_s):
             return await work(session.client)
@@ -178,7 +176,7 @@ async def _run_until_deadline(session: Session, work: Callable[[SqlClient], Awai
         raise convert_database_error(MySQLError(ER.CR_SERVER_LOST, "08S01", message)) from None
 
 
-def _log_late_failure(task: asyncio.Task[T]) -> None:
+def _log_late_failure[T](task: asyncio.Task[T]) -> None:
     """Log the error of a statement whose request has timed out, without the message, which may quote data."""
     if not task.cancelled() and (error := task.exception()) is not None:
         if isinstance(error, ApiError):

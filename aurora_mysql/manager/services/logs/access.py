@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from typing import Any, Concatenate, ParamSpec, TypeVar
+from typing import Any, Concatenate
 
 from aurora_mysql.cluster.state.cluster_key import unlock_cluster
 from aurora_mysql.encryption.root_key import RootKey
@@ -22,8 +22,6 @@ from aurora_mysql.manager.services.logs.local_reads import READS, READS_WITHOUT_
 
 log = logging.getLogger(__name__)
 
-P = ParamSpec("P")
-R = TypeVar("R")
 
 #: A cluster's identifier, the name of a function in READS, and its keyword arguments. The function types the answer.
 ReadRequest = tuple[str, str, Mapping[str, object]]
@@ -34,7 +32,7 @@ _ATTEMPTS = 5
 _KEY_REUSE_S = 10.0
 
 
-async def read_logs(
+async def read_logs[**P, R](
     manager: Manager,
     cluster: ClusterRef,
     read: Callable[Concatenate[ClusterLogs, P], R | None],
@@ -64,7 +62,7 @@ class LogReader:
         #: By resource id, a key and the monotonic time until which it is used.
         self._keys: dict[str, tuple[RootKey | None, float]] = {}
 
-    async def run(self, cluster: ClusterRef, read: Callable[[ClusterLogs], R], *, needs_key: bool) -> R:
+    async def run[R](self, cluster: ClusterRef, read: Callable[[ClusterLogs], R], *, needs_key: bool) -> R:
         try:
             return await asyncio.get_running_loop().run_in_executor(self._thread, self._run, cluster, read, needs_key)
         except ApiError:
@@ -73,7 +71,7 @@ class LogReader:
             message = f"The logs of cluster {cluster.identifier} can't be read: {error}"
             raise ApiError("ServiceUnavailableException", message, status=503) from None
 
-    def _run(self, cluster: ClusterRef, read: Callable[[ClusterLogs], R], needs_key: bool) -> R:
+    def _run[R](self, cluster: ClusterRef, read: Callable[[ClusterLogs], R], needs_key: bool) -> R:
         logs = self._open(cluster, needs_key=needs_key)
         for _ in range(_ATTEMPTS - 1):
             try:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import TypeVar
-
 from aurora_mysql.manager.core.clusters import ClusterRef
 from aurora_mysql.manager.core.context import Call, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
@@ -15,8 +13,6 @@ from aurora_mysql.manager.services.logs.portions import MAX_PORTION_BYTES
 from aurora_mysql.manager.services.rds.names import INSTANCE_RESOURCE
 from aurora_mysql.manager.services.rds.records import find_instance
 
-R = TypeVar("R")
-
 SERVICE = Service("rds")
 
 
@@ -26,7 +22,7 @@ def _find_instance(call: Call) -> tuple[ClusterRef, str]:
     return manager.clusters[attributes["DBClusterIdentifier"]], attributes["DBInstanceIdentifier"]
 
 
-def _require_answer(instance: str, answers: list[R]) -> R:
+def _require_answer[R](instance: str, answers: list[R]) -> R:
     """Return the answer of the machine that has the instance's logs. Raises ApiError."""
     if not answers:
         raise ApiError("DBInstanceNotReadyFault", f"{instance} has not started yet, or its machine does not answer.")

@@ -7,7 +7,7 @@ import json
 import re
 import time
 from collections.abc import Callable, Mapping
-from typing import Concatenate, ParamSpec, TypeVar
+from typing import Concatenate
 
 from aurora_mysql.manager.core.context import Call, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
@@ -21,9 +21,6 @@ from aurora_mysql.manager.services.logs.patterns import parse_pattern
 from aurora_mysql.manager.services.logs.records import Group, find_arns, find_group, list_groups
 from aurora_mysql.manager.services.logs.stream import Event, Position, Scan
 from aurora_mysql.query_logs.batches import MAX_BATCH_EVENTS
-
-P = ParamSpec("P")
-R = TypeVar("R")
 
 SERVICE = Service("logs")
 READ_LOGS.register(SERVICE, read_local_logs)
@@ -42,7 +39,7 @@ def _find_group(call: Call) -> Group:
     return find_group(call)
 
 
-async def _read_group(
+async def _read_group[**P, R](
     call: Call,
     group: Group,
     read: Callable[Concatenate[ClusterLogs, P], R | None],

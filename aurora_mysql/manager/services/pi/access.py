@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Any, Concatenate, ParamSpec, TypeVar
+from typing import Any, Concatenate
 
 from aurora_mysql.load_history.summary import Histories, Selection, Summary
 from aurora_mysql.manager.core.clusters import ClusterRef
@@ -12,9 +12,6 @@ from aurora_mysql.manager.core.machine_requests import MachineRequest
 from aurora_mysql.manager.services.logs.access import LogReader, ReadRequest
 from aurora_mysql.manager.services.logs.local_reads import ClusterLogs
 from aurora_mysql.manager.services.pi.local_reads import READS, read_stacks, summarize
-
-P = ParamSpec("P")
-R = TypeVar("R")
 
 READ_HISTORIES = MachineRequest[ReadRequest, Any]("read_load_histories")
 #: The manager of release 0.6 sends some reads under this name.
@@ -25,7 +22,7 @@ class _HistoryReader(LogReader):
     """A second reader, so that a long search of the logs doesn't delay a chart."""
 
 
-async def read_histories(
+async def read_histories[**P, R](
     manager: Manager,
     cluster: ClusterRef,
     read: Callable[Concatenate[Histories, P], R | None],

@@ -5,7 +5,7 @@ from __future__ import annotations
 import operator
 import time
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 from aurora_mysql.cluster.state.managed_overrides import LOAD
 from aurora_mysql.load_history.summary import MAX_RETENTION_S, Grid
@@ -17,8 +17,6 @@ from aurora_mysql.manager.services.pi.access import READ_DETAILS, READ_HISTORIES
 from aurora_mysql.manager.services.pi.dimensions import GROUPS, Grouping, check_filter
 from aurora_mysql.manager.services.pi.local_reads import find_example, read_extremes, read_keys, read_series
 from aurora_mysql.manager.services.rds.records import get_process_id, list_instances
-
-R = TypeVar("R")
 
 SERVICE = Service("pi")
 READ_HISTORIES.register(SERVICE, read_local_histories)
@@ -72,7 +70,7 @@ def _find_instance(call: Call) -> tuple[ClusterRef, str]:
     raise InvalidParameter(f"No instance has the DbiResourceId {identifier[:100]!r}.")
 
 
-async def _read_instance(call: Call, read: Callable[[ClusterRef, str], Awaitable[list[R]]]) -> R:
+async def _read_instance[R](call: Call, read: Callable[[ClusterRef, str], Awaitable[list[R]]]) -> R:
     """Call `read` with the requested instance's cluster and process id, and return the answer of its machine."""
     cluster, instance = _find_instance(call)
     if not (results := await read(cluster, cluster.get_process_id(instance))):
@@ -106,7 +104,7 @@ async def _read_series(
     )
     counts = list(map(float, grid.lengths_s))  # there is one sample in each second
     if statistic == "sum":
-        return [(dimensions, list(map(operator.mul, points, counts))) for dimensions, points in averages]
+        return [(dimensions, list(map(operator.mul, points, counts, strict=False))) for dimensions, points in averages]
     return [(dimensions, counts) for dimensions, _ in averages] if statistic == "sample_count" else averages
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import TypeVar
 
 from aurora_mysql.cluster.process.status_document import InstanceStatus, StatusDocument
 from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef, list_clusters
@@ -38,9 +37,6 @@ _INHERITED = [
     "EnabledCloudwatchLogsExports",
     "NetworkType",
 ]
-
-
-R = TypeVar("R", ClusterRecord, InstanceRecord, SnapshotRecord, Backtrack)
 
 
 async def describe_clusters(manager: Manager, document: Document, records: Sequence[ClusterRecord]) -> list[Params]:
@@ -83,7 +79,9 @@ def _name_instance_endpoint(addresses: ClientAddresses, description: Params, sta
         description["Endpoint"] = endpoint | {"Address": host}
 
 
-def apply_filters(params: Params, records: Sequence[R], members: Mapping[str, str]) -> list[R]:
+def apply_filters[R: (ClusterRecord, InstanceRecord, SnapshotRecord, Backtrack)](
+    params: Params, records: Sequence[R], members: Mapping[str, str]
+) -> list[R]:
     """Return the records that pass `Filters`. `members` maps a filter's name to an attribute. A value may be an ARN."""
     for entry in params.get("Filters", ()):
         if (member := members.get(entry["Name"])) is None:

@@ -19,7 +19,6 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
-from typing import Generic, TypeVar
 
 from aurora_mysql.catalog.password_policy import PasswordPolicy
 from aurora_mysql.cluster.state.group_parameters import ParameterValue
@@ -31,13 +30,11 @@ from aurora_mysql.manager.services.rds.names import format_arn, resolve_name
 from aurora_mysql.manager.tables.clusters import ClusterRecord, InstanceRecord, OperationArguments, Source
 from aurora_mysql.manager.tables.document import Document
 
-R = TypeVar("R", ClusterRecord, InstanceRecord)
-
 DEFAULT_PARAMETER_GROUP = "default.aurora-mysql8.0"
 
 
 @dataclass(frozen=True, slots=True)
-class Change(Generic[R]):
+class Change[R: (ClusterRecord, InstanceRecord)]:
     """A request inside its `store.change()`. `record` is part of `document`. `is_new` marks a creation or restore.
 
     `writer_policy` is the password policy that the cluster's writer has reported, if the request may set a password.
@@ -69,7 +66,7 @@ class OperationError(AuroraError):
 
 
 #: A check raises ApiError to refuse the request, and may change the record and the document.
-Check = Callable[[Change[R]], None]
+type Check[R: (ClusterRecord, InstanceRecord)] = Callable[[Change[R]], None]
 
 #: Run when a cluster is created, restored or modified.
 CLUSTER_CHECKS: list[Check[ClusterRecord]] = []

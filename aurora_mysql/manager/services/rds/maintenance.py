@@ -115,7 +115,7 @@ async def apply_pending(manager: Manager, table: _Table, name: str) -> None:
                 record_event(document, f"db-{kind.lower()}", name, ["failure", "maintenance"], message)
 
 
-def _note_windows(change: hooks.Change[hooks.R], kind: str, name: str) -> None:
+def _note_windows[R: (ClusterRecord, InstanceRecord)](change: hooks.Change[R], kind: str, name: str) -> None:
     for window in DEFAULTS.keys() & change.params.keys():
         if try_parse_window(window, change.params[window]) is not None:
             change.record.setdefault("windows_set_s", {})[window] = time.time()

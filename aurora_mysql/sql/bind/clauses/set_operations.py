@@ -135,7 +135,7 @@ def _bind_row(binder: Binder, node: exp.Expression, scope: Scope) -> BoundSelect
     columns = [describe_item(f"column_{position}", e) for position, e in enumerate(items)]
     for e, column in zip(items, columns, strict=True):
         set_origin(column, e, None, is_materialized=True)
-    return BoundSelect(columns=columns, items=tuple(map(bind_item, items, columns)))
+    return BoundSelect(columns=columns, items=tuple(map(bind_item, items, columns, strict=False)))
 
 
 def convert_branch(query: Query, columns: list[OutputColumn]) -> Query:

@@ -19,6 +19,7 @@ from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.index_searches import BOX_RELATIONS, SearchedElements
 from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.parse.parser import parse_one_mysql
+from aurora_mysql.sql.parse.trees import iter_children
 from aurora_mysql.sql.type_rules import types
 
 #: For each function, the arguments that may be an indexed array, and the elements that the array then has of the other.
@@ -76,7 +77,7 @@ def _describe(node: exp.Expression, names: dict[int, str] | None) -> Hashable:
     if isinstance(node, exp.Column):
         return (node.name if names is None else names.get(id(node), "")).lower()
     name = node.name if isinstance(node, exp.Literal) else str(node.name).lower()
-    return node.key, name, tuple(_describe(part, names) for part in node.iter_expressions())
+    return node.key, name, tuple(_describe(part, names) for part in iter_children(node))
 
 
 def _find_spatial_indexes(column: Column, table: Table) -> Iterator[tuple[Index, Terms]]:

@@ -218,4 +218,7 @@ def _bind_row_list(
             c = make_collated(c, a.type.collation or connection)
         return compare(context, "=", a, c, is_listed=is_listed)
 
-    return share(subjects, Or(types.BOOL, [And(types.BOOL, list(map(compare_item, subjects, row))) for row in rows]))
+    return share(
+        subjects,
+        Or(types.BOOL, [And(types.BOOL, list(map(compare_item, subjects, row, strict=False))) for row in rows]),
+    )

@@ -14,7 +14,6 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import TypeVar
 
 import regex
 from sqlglot import exp
@@ -46,8 +45,6 @@ from aurora_mysql.sql.udf.icu.pattern import translate_pattern
 from aurora_mysql.sql.udf.icu.replacement import count_literal_characters, list_inserted_groups, translate_replacement
 from aurora_mysql.sql.udf.size_guard import check_memory, get_max_result_bytes
 from aurora_mysql.util.memoize import bounded_cache
-
-_T = TypeVar("_T")
 
 #: The CPU time of the first attempt.
 _TIME_SLICE_S = 0.002
@@ -167,7 +164,7 @@ def _to_template(replacement: str, pattern: str, compiled: _Pattern) -> str:
     return re.sub(r"\$(\d)", r"\\\1", replacement.replace("\\", "\\\\"))
 
 
-def _run_with_limit(pattern: _Pattern, value: str, limit: int, session: int, search: Callable[..., _T]) -> _T:
+def _run_with_limit[T](pattern: _Pattern, value: str, limit: int, session: int, search: Callable[..., T]) -> T:
     """Call `search` with `regex`'s timeout options. `limit` is regexp_time_limit, 0 for none.
 
     Raises:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import partial
-from typing import AnyStr
 
 from sqlglot import exp
 
@@ -81,7 +80,7 @@ _part_of_string = partial(string_function, keeps_characters=True, bytewise=FIRST
     folds=("mid",),
     is_keyword=True,
 )
-def _substring(value: AnyStr, start: int, length: int = MAX_POSITION) -> AnyStr:
+def _substring[S: (str, bytes)](value: S, start: int, length: int = MAX_POSITION) -> S:
     first = start - 1 if start > 0 else len(value) + start
     return value[first : first + length] if first >= 0 and length > 0 else value[:0]
 

@@ -9,7 +9,7 @@ import inspect
 import math
 from collections.abc import Callable
 from itertools import chain, cycle
-from typing import TypedDict, TypeVar, Unpack
+from typing import TypedDict, Unpack
 
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.core.programs.opcodes import Opcode
@@ -27,9 +27,6 @@ from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.column_rules import LengthRule
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.registry import udf
-
-_F = TypeVar("_F", bound=Callable[..., object])
-
 
 POINT_RESULT = SqlType("binary", declared=ColumnType("point"))
 
@@ -49,20 +46,20 @@ class _Properties(TypedDict, total=False):
     opcode: Opcode | None
 
 
-def spatial(
+def spatial[F: Callable[..., object]](
     *names: str,
     args: tuple[Parameter, ...] = (SHAPE,),
     returns: SqlType | ReturnRule = types.GEOMETRY,
     checks_range: bool = False,
     **properties: Unpack[_Properties],
-) -> Callable[[_F], _F]:
+) -> Callable[[F], F]:
     """Register the decorated function under each of `names`. `properties` are fields of `Function`.
 
     The function returns a geometry as a `Shape`, or as a `Geometry` in the system of its first shape. One that calls
     shapely or pyproj must be `slow`. With `checks_range`, longitudes and latitudes of the arguments must be valid.
     """
 
-    def decorate(compute: _F) -> _F:
+    def decorate(compute: F) -> F:
         declared = list(inspect.signature(compute).parameters.values())[: len(args)]
         properties.setdefault("arity", (sum(one.default is one.empty for one in declared), len(args)))
         for name in names:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import AnyStr
 
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.values.json_format import dump_json
@@ -66,8 +65,8 @@ def _is_latitude_first(system: ReferenceSystem, options: str) -> bool:
     return system.is_geographic and (order == "lat-long" or (order != "long-lat" and system.is_latitude_first))
 
 
-def _parse(
-    read: Callable[[AnyStr], Geometry], format_name: str, kind: Kind, source: AnyStr, srid: int = 0, options: str = ""
+def _parse[S: (str, bytes)](
+    read: Callable[[S], Geometry], format_name: str, kind: Kind, source: S, srid: int = 0, options: str = ""
 ) -> Shape:
     system = find_system(srid)
     is_latitude_first = _is_latitude_first(system, options)

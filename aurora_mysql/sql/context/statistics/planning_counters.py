@@ -5,9 +5,6 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import TypeVar
-
-_Plan = TypeVar("_Plan")
 
 
 @dataclass(slots=True)
@@ -26,7 +23,7 @@ class PlanningCounters:
     count_pending: Callable[[], int] = lambda: 0
     get_cache_bytes: Callable[[], int] = lambda: 0
 
-    def measure(self, build: Callable[[], _Plan], *, is_background: bool) -> _Plan:
+    def measure[Plan](self, build: Callable[[], Plan], *, is_background: bool) -> Plan:
         """Build a plan on this thread, and count it."""
         totals = self.background if is_background else self.foreground
         began_ns = time.thread_time_ns()

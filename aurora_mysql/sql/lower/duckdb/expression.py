@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from aurora_mysql.catalog.values.json_tags import JsonTag
 from aurora_mysql.catalog.values.wide_decimal import SCALE as WIDE_SCALE
@@ -21,8 +21,6 @@ from aurora_mysql.sql.type_rules.numbers import derive_displayed_type, derive_nu
 from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.type_rules.types import SqlType, TypeKind
 from aurora_mysql.sql.udf.json_scalars import get_type_code
-
-_Converted = TypeVar("_Converted", str, "TypedSql")
 
 #: Midnight of the statement's day in the session's time zone.
 TODAY = "date_trunc('day', CAST(\x01D\x01 AS TIMESTAMP))"
@@ -84,7 +82,7 @@ def blob_literal(value: bytes) -> str:
     return "from_hex('" + value.hex() + "')"
 
 
-def writes_operand_once(convert: Callable[..., _Converted]) -> Callable[..., _Converted]:
+def writes_operand_once[Converted: (str, "TypedSql")](convert: Callable[..., Converted]) -> Callable[..., Converted]:
     """Decorate a conversion that may repeat its operand, so that a long or random operand is written once.
 
     The operand is bound to a lambda parameter, so it is still evaluated only where the conversion is.
@@ -99,7 +97,7 @@ def writes_operand_once(convert: Callable[..., _Converted]) -> Callable[..., _Co
             return replace(result, sql=_with_value(e.sql, result.sql), facts=facts)
         return _with_value(e.sql, result)
 
-    return cast(Callable[..., _Converted], converted)
+    return cast(Callable[..., Converted], converted)
 
 
 _VALUE = "value_"

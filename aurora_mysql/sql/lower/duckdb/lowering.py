@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import Any
 
 from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.index_searches import BoundMatch
@@ -24,7 +24,6 @@ from aurora_mysql.sql.plan.joins import AccessPlanner
 
 #: Takes the lowering and a node. A plain string has the type and the facts of the node.
 Rule = Callable[["Lowering", Any], str | TypedSql]
-_Rule = TypeVar("_Rule", bound=Rule)
 _RULES: dict[type[Expr] | str, tuple[Rule, bool]] = {}
 #: The nodes whose own SQL has a subquery.
 _SUBQUERY_NODES = (Subquery, BoundMatch)
@@ -32,14 +31,14 @@ _SUBQUERY_NODES = (Subquery, BoundMatch)
 CONNECTIVES = ("and", "or")
 
 
-def lowers(*kinds: type[Expr] | str, shares_operands: bool = True) -> Callable[[_Rule], _Rule]:
+def lowers[RuleT: Rule](*kinds: type[Expr] | str, shares_operands: bool = True) -> Callable[[RuleT], RuleT]:
     """Register the rule for subclasses of `Expr`, or for the operations of the other nodes.
 
     A rule that `shares_operands` gets a placeholder for each long operand (see `common_subexpressions`). This requires
     that all its operands come from the current row, unlike those of an aggregate.
     """
 
-    def register(rule: _Rule) -> _Rule:
+    def register(rule: RuleT) -> RuleT:
         _RULES.update(dict.fromkeys(kinds, (rule, shares_operands)))
         return rule
 

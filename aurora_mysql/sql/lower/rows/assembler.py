@@ -12,7 +12,7 @@ from functools import cache, partial
 from importlib import resources
 from itertools import count
 from pathlib import Path
-from typing import Concatenate, ParamSpec, TypeVar
+from typing import Concatenate
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.core import _native
@@ -33,9 +33,6 @@ from aurora_mysql.sql.bound_tree.python_functions import PythonFunction
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, Requested, RowProgram, TableUse
 from aurora_mysql.sql.parse.fingerprint import literal_key
 from aurora_mysql.sql.result import Value
-
-_Operands = ParamSpec("_Operands")
-_Result = TypeVar("_Result")
 
 #: This bounds the time of compiling, also where subqueries are repeated within each other.
 MAX_INSTRUCTIONS = 20_000
@@ -84,11 +81,11 @@ class Assembler:
         self.needs_python = self.is_locking = False
         self.found_rows: Register | None = None
 
-    def compute(
+    def compute[**Operands](
         self,
-        build: Callable[Concatenate[Register, _Operands], Instruction],
-        *operands: _Operands.args,
-        **named: _Operands.kwargs,
+        build: Callable[Concatenate[Register, Operands], Instruction],
+        *operands: Operands.args,
+        **named: Operands.kwargs,
     ) -> Register:
         """Emit an instruction whose result goes to a new register, and return that register."""
         if len(self._code) > MAX_INSTRUCTIONS:
@@ -125,7 +122,7 @@ class Assembler:
             self.emit(instructions.once(self.allocate(), end))
             yield
 
-    def in_prologue(self, emit_body: Callable[[], _Result]) -> _Result:
+    def in_prologue[Result](self, emit_body: Callable[[], Result]) -> Result:
         """Run the instructions of `emit_body` first. Those of a nested call precede those of the enclosing one."""
         outer, self._code = self._code, []
         self.emit = self._code.append

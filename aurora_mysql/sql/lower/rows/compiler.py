@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from aurora_mysql.core.programs import instructions
 from aurora_mysql.core.programs.operands import BufferId, Label, Register
@@ -39,7 +39,6 @@ QueryEmitter = Callable[["ExpressionCompiler", Query, Consumer, int | None], Non
 Handler = Callable[["ExpressionCompiler", Any], Register]
 #: These nodes need no instructions, and so have no handler.
 LEAVES = frozenset((Constant, Parameter, ColumnRef))
-_Computed = TypeVar("_Computed", Accumulator, WindowCall)
 
 
 class ExpressionCompiler:
@@ -162,9 +161,11 @@ class ExpressionCompiler:
                 expr = self._expand(expr)
         return expr
 
-    def list_computed(self, values: Iterable[Expr], kind: type[_Computed]) -> list[_Computed]:
+    def list_computed[Computed: (Accumulator, WindowCall)](
+        self, values: Iterable[Expr], kind: type[Computed]
+    ) -> list[Computed]:
         """Return the accumulators or window calls from which the `values` of a block are derived."""
-        found: list[_Computed] = []
+        found: list[Computed] = []
         for origin in map(self.find_origin, values):
             found += [origin] if isinstance(origin, kind) else self.list_computed(origin.args, kind)
         return found

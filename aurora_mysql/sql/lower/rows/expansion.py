@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import tzinfo
-from typing import Any, TypeVar
+from typing import Any
 
 from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.context.plan import PlanContext
@@ -48,15 +48,14 @@ class RowContext:
 
 #: Takes a node of the kind for which it is registered. It may raise NoOperationError or NeedsDuckDB.
 Rule = Callable[[RowContext, Any], Expr]
-_Rule = TypeVar("_Rule", bound=Rule)
 
 RULES: dict[type[Expr] | str, Rule] = {}
 
 
-def expands(*kinds: type[Expr] | str) -> Callable[[_Rule], _Rule]:
+def expands[RuleT: Rule](*kinds: type[Expr] | str) -> Callable[[RuleT], RuleT]:
     """Register the rule for subclasses of `Expr`, or for the operations of plain nodes."""
 
-    def register(rule: _Rule) -> _Rule:
+    def register(rule: RuleT) -> RuleT:
         RULES.update(dict.fromkeys(kinds, rule))
         return rule
 

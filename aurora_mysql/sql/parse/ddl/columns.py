@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
-from typing import TypeVar
 
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS, get_charset
 from aurora_mysql.catalog.collations.mariadb import find_nearest
@@ -27,10 +26,9 @@ _TEMPORAL = {"datetime", "timestamp", "time"}
 _FRACTIONAL = {"decimal", "float", "double"}
 _BASE_TYPES = {*INTEGER_BITS, *_FRACTIONAL, *CHARACTER_TYPES, *BINARY_TYPES, *_TEMPORAL, "bit", "json", "date", "year"}
 _NOW = ("CURRENT_TIMESTAMP", "NOW", "LOCALTIME", "LOCALTIMESTAMP")
-_T = TypeVar("_T")
 
 
-def parse_enclosed_list(cur: TokenCursor, parse_item: Callable[[], _T], *, allow_empty: bool = False) -> list[_T]:
+def parse_enclosed_list[T](cur: TokenCursor, parse_item: Callable[[], T], *, allow_empty: bool = False) -> list[T]:
     """Parse comma-separated items in parentheses."""
     cur.expect_op("(")
     items = [] if allow_empty and cur.peek_op(")") else cur.parse_list(parse_item)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 from sqlglot import exp
 
@@ -29,8 +28,6 @@ is_word = re.compile(r"[A-Za-z`_$]|[^\x00-\x7f]").match
 OFFSET = MetaKey[int]("start")
 #: The meta key that is true for a hexadecimal literal that stands for `BoundBytes`.
 IS_BOUND = MetaKey[bool]("is_bound")
-
-_T = TypeVar("_T")
 
 
 class UnexpectedTokenError(Exception):
@@ -178,7 +175,7 @@ class GrammarCursor:
         self.advance()
         return symbol
 
-    def comma_list(self, item: Callable[[GrammarCursor], _T]) -> list[_T]:
+    def comma_list[T](self, item: Callable[[GrammarCursor], T]) -> list[T]:
         """Consume one or more comma-separated items."""
         items = [item(self)]
         while self.symbol == ",":
@@ -187,7 +184,7 @@ class GrammarCursor:
             items.append(item(self))
         return items
 
-    def enclosed_list(self, item: Callable[[GrammarCursor], _T], *, allow_empty: bool = False) -> list[_T]:
+    def enclosed_list[T](self, item: Callable[[GrammarCursor], T], *, allow_empty: bool = False) -> list[T]:
         """Consume a parenthesized, comma-separated list."""
         self.expect("(")
         items = [] if allow_empty and self.symbol == ")" else self.comma_list(item)

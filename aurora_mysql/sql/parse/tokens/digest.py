@@ -72,7 +72,7 @@ class Digest(NamedTuple):
 
 
 def _repeat(pattern: str) -> str:
-    """Return ``(?:pattern)*+``, which Python before 3.11.5 matches wrongly if the last repetition fails halfway."""
+    """Repeat a pattern without backtracking."""
     return f"(?>(?:{pattern})*)"
 
 

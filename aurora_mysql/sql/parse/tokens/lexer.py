@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from decimal import Decimal
-from typing import Any, TypeVar
+from typing import Any
 
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
 from aurora_mysql.catalog.name_case import lower_name
@@ -195,9 +195,6 @@ def _append(tokens: list[Token], token: Token, sql: str) -> None:
     tokens.append(token)
 
 
-_T = TypeVar("_T")
-
-
 class TokenCursor:
     """A position in a token list, with the primitives for recursive-descent parsing.
 
@@ -230,7 +227,7 @@ class TokenCursor:
         index = self.position + ahead
         return self.tokens[index] if 0 <= index < len(self.tokens) else None
 
-    def _require(self, found: _T | None) -> _T:
+    def _require[T](self, found: T | None) -> T:
         if found is None:
             raise self.syntax_error()
         return found
@@ -323,7 +320,7 @@ class TokenCursor:
             return self.fold(first), self.expect_ident()
         return "", first
 
-    def parse_list(self, parse_item: Callable[[], _T]) -> list[_T]:
+    def parse_list[T](self, parse_item: Callable[[], T]) -> list[T]:
         """Consume one or more comma-separated items."""
         items = [parse_item()]
         while self.accept_op(","):

@@ -20,7 +20,6 @@ _DELIMITER = re.compile(
 )
 #: The delimiters that matter outside a select list.
 _OUTER_DELIMITER = re.compile(rf"{_PUNCTUATION}|(?<![\w$@.])SELECT(?![\w$])", re.IGNORECASE)
-#: An atomic group, because before Python 3.11.5 a possessive quantifier keeps the input of a failed iteration.
 _BLANKS = re.compile(r"(?>(?:\s+|/\*.*?\*/|--(?=[\s\x00-\x1f]|\Z)[^\n]*|\#[^\n]*)*)", re.DOTALL)
 _MODIFIERS = re.compile(rf"(?:{_BLANKS.pattern}(?:{'|'.join(SELECT_MODIFIERS)})(?![\w$]))*", re.IGNORECASE | re.DOTALL)
 _SELECT = re.compile("SELECT", re.IGNORECASE)

@@ -8,7 +8,6 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import replace
 from functools import partial
-from typing import TypeVar
 
 from aurora_mysql.catalog.bound_grants import follow_tables
 from aurora_mysql.catalog.duckdb_schema import (
@@ -58,7 +57,6 @@ from aurora_mysql.sql.statements.ddl.table_builder import check_identifier, refu
 from aurora_mysql.sql.statements.transactions.statements import begin
 
 Name = tuple[str, str]
-_T = TypeVar("_T")
 
 #: A definition with more parts is built in a worker thread; each part takes about 50 us.
 THREAD_PARTS_THRESHOLD = 100
@@ -342,7 +340,7 @@ async def rename_tables(run: DdlRun, pairs: Sequence[tuple[Name, Name]]) -> Resu
     return Ok()
 
 
-def _find_changes(before: Mapping[Name, _T], after: Mapping[Name, _T]) -> dict[Name, _T | None]:
+def _find_changes[T](before: Mapping[Name, T], after: Mapping[Name, T]) -> dict[Name, T | None]:
     return {key: after.get(key) for key in {**before, **after} if before.get(key) is not after.get(key)}
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Awaitable, Sequence
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.transaction.read_view import allow_statement_view, end_statement_view
@@ -28,8 +28,6 @@ from aurora_mysql.sql.run.row_query import RowQuery
 from aurora_mysql.sql.statements.admin.action import ActionPlan
 from aurora_mysql.sql.statements.transactions import statements
 from aurora_mysql.util.closing_stream import ClosingStream, close
-
-_Batch = TypeVar("_Batch")
 
 #: The values of character_set_results for which the session takes rows that are encoded as UTF-8.
 _PACKED_CHARSETS = (None, "utf8mb4", "utf8mb3", "utf8", "binary")
@@ -233,14 +231,14 @@ def _start_plan(plan: Plan, ctx: SessionContext, tx: Transaction, params: Sequen
     return plan.run(ctx, tx, params)
 
 
-async def _stream_and_commit(rows: AsyncIterator[_Batch], transaction: Transaction) -> AsyncIterator[_Batch]:
+async def _stream_and_commit[Batch](rows: AsyncIterator[Batch], transaction: Transaction) -> AsyncIterator[Batch]:
     """Yield the rows of an autocommit query, then commit, because stored functions may have written."""
     async for batch in rows:
         yield batch
     await transaction.commit()
 
 
-async def _end_query(rows: AsyncIterator[_Batch], transaction: Transaction) -> None:
+async def _end_query[Batch](rows: AsyncIterator[Batch], transaction: Transaction) -> None:
     """Close the rows of an autocommit query, and then end its transaction."""
     try:
         await close(rows)

@@ -17,6 +17,7 @@ from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window
 from aurora_mysql.sql.parse.joins import list_joins
 from aurora_mysql.sql.parse.parentheses import conjuncts, unwrap_scalar
+from aurora_mysql.sql.parse.trees import iter_children
 from aurora_mysql.sql.statements.select.side_effects import called_function, list_leading_columns
 
 #: Returns the calls in a node whose results may change from row to row.
@@ -117,9 +118,7 @@ def list_tests(condition: exp.Expression, list_calls: ListCalls) -> list[exp.Exp
 
 
 def _compares_column(term: exp.Expression) -> bool:
-    return isinstance(term, exp.EQ) and any(
-        isinstance(unwrap_scalar(one), exp.Column) for one in term.iter_expressions()
-    )
+    return isinstance(term, exp.EQ) and any(isinstance(unwrap_scalar(one), exp.Column) for one in iter_children(term))
 
 
 def check_joins(

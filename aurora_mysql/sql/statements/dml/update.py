@@ -211,7 +211,7 @@ def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = 
     order, limit = ast.args.get("order"), ast.args.get("limit")
     if joins and (order is not None or limit is not None):
         raise mysql_error(ER.WRONG_USAGE, "UPDATE", "LIMIT" if order is None else "ORDER BY")
-    mode: LockMode = "U" if all(map(_keeps_keys, writers.values(), items.values())) else "X"
+    mode: LockMode = "U" if all(map(_keeps_keys, writers.values(), items.values(), strict=False)) else "X"
     # At READ COMMITTED, only the subqueries of a single-table UPDATE are consistent reads.
     shared = Lock("S", at_read_committed=bool(joins))
     written = Lock(mode, at_read_committed=True, may_be_semi_consistent=True, is_required=True)

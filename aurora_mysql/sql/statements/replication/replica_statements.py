@@ -7,7 +7,7 @@ import time
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.errors import ER, mysql_error, unsupported
@@ -29,7 +29,6 @@ from aurora_mysql.sql.statements.replication.replica_changes import (
 _ADMIN = "REPLICATION_SLAVE_ADMIN"
 _TEXT = ColumnType("varchar", 1024, charset="utf8mb4", collation="utf8mb4_0900_ai_ci")
 _NUMBER = ColumnType("bigint", unsigned=True)
-_T = TypeVar("_T")
 #: The type of the value depends on the field that receives it.
 _Parser = Callable[[TokenCursor], Any]
 
@@ -45,7 +44,7 @@ def _parse_seconds(cur: TokenCursor) -> float:
     return float(cur.next().text)
 
 
-def _parse_items(parse_item: Callable[[TokenCursor], _T], cur: TokenCursor) -> tuple[_T, ...]:
+def _parse_items[T](parse_item: Callable[[TokenCursor], T], cur: TokenCursor) -> tuple[T, ...]:
     return tuple(parse_enclosed_list(cur, lambda: parse_item(cur), allow_empty=True))
 
 

@@ -136,7 +136,7 @@ class BatchedLookups:
                     await time_slice.yield_now()
             for row in rows if new_values else ():
                 changed = dict(zip(positions, new_values.get(search.normalize_row(row), ()), strict=False))
-                images.append(tuple(map(changed.get, range(len(row)), row)))
+                images.append(tuple(map(changed.get, range(len(row)), row, strict=False)))
                 if time_slice.is_over():
                     await time_slice.yield_now()
             return rows, images

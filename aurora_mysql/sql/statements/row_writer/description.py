@@ -147,7 +147,7 @@ class Layout:
         self.indexed = {name.lower() for index in table.indexes for name in index.columns}
         self.identity = self._describe_identity(table)
         self.unique = list(map(self._describe_unique, writer.claimed))
-        self.parent_keys = list(map(self._describe_parent, table.foreign_keys, parents))
+        self.parent_keys = list(map(self._describe_parent, table.foreign_keys, parents, strict=False))
         self.child_keys = [self._describe_child(*child) for child in children]
         self.program = self._code.finish().native
         del self._code

@@ -34,7 +34,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.aggregates import contains_aggregate
 from aurora_mysql.sql.parse.bare_calls import is_bare_call
 from aurora_mysql.sql.parse.parentheses import unwrap
-from aurora_mysql.sql.parse.trees import list_nodes
+from aurora_mysql.sql.parse.trees import iter_children, list_nodes
 from aurora_mysql.sql.result import Result, ResultSet, Value
 from aurora_mysql.sql.result_types import make_string_type
 from aurora_mysql.sql.statements.select.side_effects import (
@@ -221,7 +221,7 @@ def _selects_in_order(tree: exp.Expression) -> list[exp.Select]:
             if FILLED.is_on(node):
                 continue
             selects.append(node)
-        stack += sorted(node.iter_expressions(), key=rank)
+        stack += sorted(iter_children(node), key=rank)
     return selects[::-1]
 
 

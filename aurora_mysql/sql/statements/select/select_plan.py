@@ -11,7 +11,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequen
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
-from typing import Any, TypeVar
+from typing import Any
 
 import duckdb
 
@@ -55,8 +55,6 @@ from aurora_mysql.sql.run.system_table_scan import load_system_tables
 from aurora_mysql.sql.statements.select.locking import LockClause, LockedKeys, fill_locked_keys, lock_rows
 from aurora_mysql.sql.statements.select.result_clauses import store_into
 from aurora_mysql.util.closing_stream import ClosingStream
-
-_Batch = TypeVar("_Batch", list[Row], EncodedRows)
 
 #: Fetching a result as Arrow batches pays off from this number of rows on.
 ENCODING_THRESHOLD_ROWS = 10_000
@@ -389,14 +387,14 @@ class SelectPlan(ReadOnlyPlan):
         ctx.found_rows = result.rows[0][0]
         del ctx.warnings[warning_count:]
 
-    async def _count_rows(
+    async def _count_rows[Batch: (list[Row], EncodedRows)](
         self,
         ctx: SessionContext,
         params: Sequence[Value],
-        batches: AsyncIterator[_Batch],
-        first: _Batch | None = None,
+        batches: AsyncIterator[Batch],
+        first: Batch | None = None,
         calls: StoredCallRunner | None = None,
-    ) -> AsyncIterator[_Batch]:
+    ) -> AsyncIterator[Batch]:
         """Yield `first` and then `batches`, and record the row count for FOUND_ROWS() and the next execution.
 
         `calls` keeps the results of stored functions alive while the query runs.

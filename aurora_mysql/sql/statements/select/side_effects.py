@@ -15,7 +15,7 @@ from aurora_mysql.sql.functions.aggregates import call_name, contains_window, is
 from aurora_mysql.sql.functions.lookup import find_function
 from aurora_mysql.sql.parse.into_targets import ASSIGNED_ITEMS, find_target_name, list_targets
 from aurora_mysql.sql.parse.parentheses import conjuncts, unwrap
-from aurora_mysql.sql.parse.trees import list_nodes
+from aurora_mysql.sql.parse.trees import iter_children, list_nodes
 from aurora_mysql.sql.routines.usage import is_pure, user_variables_of
 
 _SEARCHES = exp.EQ, exp.NullSafeEQ, exp.In, exp.Between, exp.LT, exp.LTE, exp.GT, exp.GTE, exp.Like, exp.Is
@@ -29,7 +29,7 @@ def pending_nodes(node: exp.Expression) -> Iterator[exp.Expression]:
         if not (isinstance(part, exp.Select) and FILLED.is_on(part)):
             yield part
             if type(part) is not exp.Column:
-                stack += part.iter_expressions()
+                stack += iter_children(part)
 
 
 def is_assignment(node: exp.Expression) -> bool:
@@ -105,7 +105,7 @@ def searches_columns(condition: exp.Expression, columns: set[str]) -> bool:
         return combine(
             searches_columns(part, columns) for part in condition.flatten() if isinstance(part, exp.Expression)
         )
-    operands = map(unwrap, condition.iter_expressions() if isinstance(condition, _SEARCHES) else ())
+    operands = map(unwrap, iter_children(condition) if isinstance(condition, _SEARCHES) else ())
     values = (value for one in operands for value in (one.expressions if isinstance(one, exp.Tuple) else [one]))
     return any(isinstance(value, exp.Column) and value.name.lower() in columns for value in values)
 
@@ -185,7 +185,7 @@ class Effects:
         stores_id = is_read and any(map(_stores_insert_id, id_calls))
         if not variables and not stores_id and not (functions and (has_rows or shared)):
             return None
-        parts += [one for one in statement.iter_expressions() if one.arg_key in ("group", "having", "order")]
+        parts += [one for one in iter_children(statement) if one.arg_key in ("group", "having", "order")]
         for call in _list_calls(parts, plan_ctx) if functions else ():
             STATEFUL_CALL.set(call, True)
         plan_ctx.assigned_variables |= variables | shared
@@ -232,7 +232,7 @@ def _list_late_nodes(item: exp.Expression) -> list[exp.Expression]:
     nodes = [item]
     for node in nodes:
         if not (is_aggregate(node) or isinstance(node, exp.Query)):
-            nodes.extend(node.iter_expressions())
+            nodes.extend(iter_children(node))
     return nodes
 
 

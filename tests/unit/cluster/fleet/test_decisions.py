@@ -24,7 +24,9 @@ def machine(name: str, zone: str, region: str = "main") -> Machine:
     return Machine(name, f"10.0.0.{sum(name.encode())}", 3310, zone, region, name)
 
 
-THREE = Roster((0, 1, 1), "a", "main", (*map(machine, "abc", ZONES), machine("w", "az-a", "west")), ("a", "b", "c"))
+THREE = Roster(
+    (0, 1, 1), "a", "main", (*map(machine, "abc", ZONES, strict=False), machine("w", "az-a", "west")), ("a", "b", "c")
+)
 
 
 def report(name: str, lsn: int = 5, **more: object) -> Report:

@@ -191,7 +191,7 @@ impl TableRows<'_> {
             let (mut values, mut key) = (Vec::new(), Vec::new());
             normalize(row, &mut values)?;
             Values(&values).for_each(|value| key::append_number_as(&mut key, None, value));
-            Ok::<_, Failure>(Some(key).filter(|_| !Values(&values).any(|value| value.is_null())))
+            Ok::<_, Failure>((!Values(&values).any(|value| value.is_null())).then_some(key))
         };
         let keys = self.updated.iter().map(|(old, new)| {
             let (old, new) = (compute_key(old)?, compute_key(new)?);

@@ -65,7 +65,7 @@ impl TableCollation {
     fn fold(&self, code: u32) -> [Option<u32>; 2] {
         let Some(folded) = self.folds.as_ref().and_then(|folds| folds.get(code)) else { return [None, Some(code)] };
         let (first, last) = ((folded >> CODE_POINT_BITS) as u32, (folded % (1 << CODE_POINT_BITS)) as u32);
-        [Some(first).filter(|_| first > 0), Some(last)]
+        [(first > 0).then_some(first), Some(last)]
     }
 }
 

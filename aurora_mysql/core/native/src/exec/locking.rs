@@ -309,7 +309,7 @@ impl<'a> Execution<'a, '_> {
                 position.extend(AFTER_PREFIX);
                 std::mem::replace(start, position.clone())..position
             };
-            gap = Some(passed).filter(|_| !is_unique);
+            gap = (!is_unique).then_some(passed);
         }
         cursor.has_found = gap.is_none();
         let (Some(mode), Some(context)) = (cursor.mode, self.context) else { return Ok(true) };

@@ -39,7 +39,7 @@ impl<'a> Folder<'a> {
             }
         };
         if units.len() < self.limits.long_units {
-            self.after_short_run = Some(rest.len()).filter(|_| units.len() > 1);
+            self.after_short_run = (units.len() > 1).then_some(rest.len());
             return None;
         }
         while self.rest.len() > start.len() {

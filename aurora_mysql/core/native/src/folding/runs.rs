@@ -169,7 +169,7 @@ impl<'a> Folder<'a> {
             unread = shape.bound;
         }
         if units.len() < min_units || width == 0 {
-            self.after_short_run = Some(rest.len()).filter(|_| source == BranchSource::Constants);
+            self.after_short_run = (source == BranchSource::Constants).then_some(rest.len());
             return None;
         }
         self.rest = rest;

@@ -43,7 +43,7 @@ fn a_wrong_descriptor_gives_an_error_or_stored_entries() {
     for (key, lsn) in (0..40_u8).flat_map(|key| [(key, 9), (key, 4)]) {
         writer.push(&[key], Lsn(lsn), Some(&[key; 50]), false).unwrap();
     }
-    let describe = |file: &Arc<File>| postcard::to_allocvec(&(&file.descriptor, file.extents.describe())).unwrap();
+    let describe = |file: &Arc<File>| postcard::to_vec(&(&file.descriptor, file.extents.describe())).unwrap();
     let (samples, mut entries) = (writer.take_files().unwrap().iter().map(describe).collect::<Vec<_>>(), 0);
     run(&samples, 1500, |data| {
         let Ok((descriptor, location)) = postcard::from_bytes::<(Descriptor, Location)>(data) else { return };

@@ -68,7 +68,7 @@ impl<'a> Change<'a> {
         let length = if self.before.is_some() { 5 } else { 3 + usize::from(columns.is_some()) };
         Token::Array(length + usize::from(transactions.is_some())).write(out)?;
         Token::Int(self.table.into()).write(out)?;
-        write(Some(&self.upserts).filter(|_| columns.is_none()), out)?;
+        write(columns.is_none().then_some(&self.upserts), out)?;
         self.deletes.write(out)?;
         if length > 3 {
             write(columns, out)?;

@@ -94,6 +94,6 @@ impl Freshness {
     /// Returns whether a read that waits for an LSN should remind the writer to send its redo without delay.
     pub fn is_sync_due(&self) -> bool {
         let now_ns = get_time_ns();
-        self.synced_ns.fetch_update(SeqCst, SeqCst, |last| (now_ns > last + SYNC_INTERVAL_NS).then_some(now_ns)).is_ok()
+        self.synced_ns.try_update(SeqCst, SeqCst, |last| (now_ns > last + SYNC_INTERVAL_NS).then_some(now_ns)).is_ok()
     }
 }

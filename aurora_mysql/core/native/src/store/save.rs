@@ -270,7 +270,7 @@ fn describe_table(table: &Table, note: &[u8], describe: &mut impl FnMut(&Arc<Fil
 }
 
 pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(value).expect("a manifest has only types with a known length")
+    postcard::to_vec(value).expect("a manifest has only types with a known length")
 }
 
 pub(super) fn decode<T: DeserializeOwned>(data: &[u8]) -> Result<T> {

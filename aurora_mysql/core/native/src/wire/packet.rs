@@ -25,9 +25,9 @@ pub fn finish_packet(out: &mut Vec<u8>, start: usize, sequence: &mut u8) {
     out[start..start + HEADER_BYTES].copy_from_slice(&make_header(length));
     if length == MAX_PAYLOAD_BYTES {
         let rest = out.split_off(start + HEADER_BYTES + length);
-        let full_parts = rest.chunks_exact(MAX_PAYLOAD_BYTES);
+        let (full_parts, last) = rest.as_chunks::<MAX_PAYLOAD_BYTES>();
         // The last part is sent even if it is empty, because it marks the end.
-        for part in full_parts.clone().chain([full_parts.remainder()]) {
+        for part in full_parts.iter().map(|part| &part[..]).chain([last]) {
             out.extend(make_header(part.len()));
             out.extend_from_slice(part);
         }

@@ -8,7 +8,6 @@ import json
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import ExitStack, asynccontextmanager, contextmanager
 from functools import partial
-from typing import TypeVar
 
 import duckdb
 import pyarrow as pa
@@ -36,8 +35,6 @@ from aurora_mysql.util.lsn import ZERO_LSN
 from aurora_mysql.util.system_memory import memory_bytes
 from aurora_mysql.util.threads import create_on_thread
 
-_T = TypeVar("_T")
-
 #: The size of a batch. A table with no more rows is altered under its lock, in one commit.
 BATCH_ROWS, BATCH_BYTES = 20_000, 8 << 20
 #: The row store applies a smaller commit at once, if it is not columnar.
@@ -49,9 +46,9 @@ _EPOCH = dt.datetime(1970, 1, 1)
 _REGISTERED = "aurora_altered_rows"
 
 
-async def run_on_column_store(
-    run: DdlRun, work: Callable[[duckdb.DuckDBPyConnection], _T], cursor: duckdb.DuckDBPyConnection | None = None
-) -> _T:
+async def run_on_column_store[T](
+    run: DdlRun, work: Callable[[duckdb.DuckDBPyConnection], T], cursor: duckdb.DuckDBPyConnection | None = None
+) -> T:
     """Run `work` on a worker thread, where KILL interrupts it. Without `cursor`, it sees DuckDB's newest state."""
     tx = run.engine.begin(run.ctx, isolation="READ-COMMITTED", autocommit=True)
     try:
@@ -92,7 +89,7 @@ def build_batch(table: Table, rows: Sequence[Row]) -> pa.Table:
 
 
 def to_rows(table: Table, batch: pa.Table) -> list[Row]:
-    return list(zip(*map(to_values, table.columns, batch.columns), strict=True))
+    return list(zip(*map(to_values, table.columns, batch.columns, strict=False), strict=True))
 
 
 def to_keys(table: Table, batch: pa.Table) -> list[KeyValues]:

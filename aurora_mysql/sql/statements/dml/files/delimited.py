@@ -185,7 +185,7 @@ async def export_rows(
     return row_count
 
 
-async def _read_blocks(result: ResultSet) -> AsyncGenerator[Sequence[Sequence[Value]], None]:
+async def _read_blocks(result: ResultSet) -> AsyncGenerator[Sequence[Sequence[Value]]]:
     """Yield a query's rows in blocks, and close its stream at the end."""
     if isinstance(result.rows, Sequence):
         for start in range(0, len(result.rows), _ROWS_PER_BLOCK):

@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable
-from typing import TypeVar
 
 from aurora_mysql.errors import ER, ConfigError, MySQLError, mysql_error
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.storage.buckets.access import BucketAccess, ObjectName, try_parse_uri
 from aurora_mysql.storage.buckets.client import Bucket
 
-_T = TypeVar("_T")
 #: The maximum number of objects that a prefix or a manifest may name.
 MAX_OBJECTS = 100_000
 _MAX_SHOWN_CHARS = 200
@@ -51,7 +49,7 @@ class S3Requests:
             self._buckets[name.bucket] = await self.run(asyncio.to_thread(Bucket, self._access, name.bucket))
         return self._buckets[name.bucket]
 
-    async def run(self, request: Awaitable[_T]) -> _T:
+    async def run[T](self, request: Awaitable[T]) -> T:
         """Wait for a request. Raises 63985 if it fails, or cancels it and raises 1317 if the statement is killed."""
         ctx, future = self._ctx, asyncio.ensure_future(request)
 
