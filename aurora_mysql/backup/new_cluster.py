@@ -117,7 +117,7 @@ def create_from_checkpoint(
         for chunk in redo_chunks:
             stored.append(store.chunks.put(chunk))
             redo_bytes += len(chunk)
-            progress(1)
+            progress(0)  # the caller's total has only the checkpoint's chunks
         root_id = store.chunks.codec.root_id
         base = dataclasses.replace(base, redo=tuple(stored), redo_bytes=redo_bytes, root=root_id)
     lsn, time_us = end()

@@ -114,7 +114,7 @@ class ClusterConfig:
     """With 1, a new cluster stores the names of databases and tables in lower case, and accepts them in any case. The
     value is fixed when the cluster is created."""
     readers: int = CLUSTER.add(2, between=(0, MAX_READERS))
-    """The number of readers. The next start adds or removes readers to match it."""
+    """The number of readers. After a change, the next start adds or removes readers to match it."""
     log_level: str = CLUSTER.add(
         "INFO", normalize=rules.normalize_log_level, check=rules.check_log_level, heirs=Heirs.ALL
     )

@@ -69,6 +69,9 @@ class LoadPolicy:
     def is_suspended(self, now_s: float) -> bool:
         return now_s < self._retry_at_s
 
+    def end_suspension(self) -> None:
+        self._retry_at_s = 0.0
+
     def record_load(self, hits: int) -> None:
         """Start counting afresh. `hits` is the number of reads that the row store has served so far."""
         self.misses, self.has_failed, self._hits_at_load, self._last_use = 0, False, hits, None

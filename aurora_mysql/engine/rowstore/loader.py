@@ -54,6 +54,15 @@ class TableLoader:
         self.allows_large.set()
         #: The tables whose last load has run out of room, each with the name of the limit.
         self.exceeded_limits: dict[TableRows, str] = {}
+        self._could_overflow = False
+
+    async def retry_unfit(self) -> None:
+        """Load the tables that didn't fit as soon as their runs can leave the disk, as after an upgrade."""
+        if self.exceeded_limits:
+            may_overflow = await self._workers.run(self._file.may_overflow)
+            for stored in self.exceeded_limits if may_overflow and not self._could_overflow else ():
+                stored.policy.end_suspension()
+            self._could_overflow = may_overflow
 
     def list_unfit(self) -> list[tuple[str, str]]:
         """Return the names of some tables that don't fit, each with its limit. Any thread may call this."""
@@ -135,8 +144,8 @@ class TableLoader:
         stored.filler = None
 
     def _fill_in_steps(
-        self, store: Store, filler: Filler, parts: Generator[Records, None, None], pauses: Pauses
-    ) -> Generator[bool, None, None]:
+        self, store: Store, filler: Filler, parts: Generator[Records], pauses: Pauses
+    ) -> Generator[bool]:
         with closing(parts):
             for part in parts:
                 filler.load(part)
@@ -155,7 +164,7 @@ class TableLoader:
     def _is_unwritten(self, stored: TableRows) -> bool:
         return stored.keys.table.storage_name in self._column_store.unwritten
 
-    def _encode(self, stored: TableRows, store: Store, native: Table) -> Generator[Records, None, None]:
+    def _encode(self, stored: TableRows, store: Store, native: Table) -> Generator[Records]:
         batches: list[pa.RecordBatch] = []
         rows = size_bytes = written_bytes = record_bytes = 0
         if not stored.policy.is_small and not self._column_store.file.is_complete:
@@ -188,7 +197,7 @@ class TableLoader:
         if table_bytes > self._file.update_limit(store) and not self._file.may_overflow():
             raise StoreFullError("the table doesn't fit")
 
-    def _fetch(self, stored: TableRows) -> Generator[pa.RecordBatch, None, None]:
+    def _fetch(self, stored: TableRows) -> Generator[pa.RecordBatch]:
         if self._is_unwritten(stored):
             return
         cursor, is_complete = self._column_store.borrow(), False

@@ -323,6 +323,7 @@ class RowStore:
         while True:
             await asyncio.sleep(_EVICTION_INTERVAL_S)
             self._workers.start(self._measure_tables())  # the changes give only estimates
+            self._workers.start(self.loader.retry_unfit())
             self._collect_hits()
             for table_id, stored in self._tables.items():
                 is_own = stored.is_loaded and table_id not in self.warming.followed

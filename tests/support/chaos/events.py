@@ -56,6 +56,8 @@ class Events:
             self.kinds["two disks full"] = lambda *_: self._fill_disks(self._rng.sample(testbed.hosts, 2))
             self.kinds["all cut"] = lambda *_: self._cut_all()
         self.kinds |= {name: partial(self._inject, faults[name]) for name in names}
+        if testbed.bucket is not None and "clock jumps" in names:
+            self.kinds["clock jumps"] = partial(self._outdate_signatures, faults["clock jumps"])
 
     def _hold(self, *, can_commit: bool) -> None:
         """Let a fault last. Half of those that the cluster should survive last until it has proved that."""
@@ -67,6 +69,11 @@ class Events:
         undo = fault(host)
         self._hold(can_commit=len(self._testbed.hosts) > 1)
         undo()
+
+    def _outdate_signatures(self, set_clock: Callable[[Host], Undo], host: Host, instance: str) -> None:
+        """S3 refuses the requests of a machine whose clock is wrong by over 15 minutes."""
+        self._testbed.fault_errors = {ER.GET_ERRNO}
+        self._inject(set_clock, host, instance)
 
     def _kill_instance(self, host: Host, instance: str) -> None:
         host.signal(signal.SIGKILL, instance)

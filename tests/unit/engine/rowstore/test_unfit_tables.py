@@ -31,7 +31,7 @@ async def create_unloaded(instance, name, rows):
     values = (f"({n}, x'{make_text(n, 1800)}')" for n in range(rows))
     await instance.run(f"INSERT INTO {name} VALUES {', '.join(values)}")
     await instance.engine.checkpoint()
-    stored.policy._retry_at_s = 0
+    stored.policy.end_suspension()
     return stored
 
 
@@ -53,7 +53,7 @@ def test_a_table_is_reported_until_a_later_load_succeeds(options, setting, tmp_p
         await until(lambda: store.warming.is_warm)
         await instance.run("DELETE FROM t WHERE id >= 200")
         await instance.engine.checkpoint()
-        stored.policy._retry_at_s = 0
+        stored.policy.end_suspension()
         await until(lambda: stored.readable is not None and not store.loader.list_unfit())
         await instance.assert_stored()
 

@@ -24,6 +24,8 @@ const MAX_MIN_ROOM_BYTES: u64 = 512 << 20;
 const RESERVE_DIVISOR: u64 = 16;
 /// Creating a file costs about as much as merging this much.
 const FILE_COST_BYTES: u64 = STEP_BYTES / 256;
+/// Each step of a merge reads a part of each input. With more inputs, those parts would not stay in memory.
+const MAX_REMOTE_INPUTS: usize = 16;
 /// After a failed fetch, only local runs are merged for this long.
 const FETCH_PAUSE: Duration = Duration::from_secs(30);
 
@@ -191,7 +193,9 @@ impl Store {
     fn count_mergeable(&self, tree: &Tree) -> usize {
         let may_fetch = self.merges_remote_files.load(SeqCst)
             && self.fetch_failed_at.lock().unwrap().is_none_or(|failed_at| failed_at.elapsed() >= FETCH_PAUSE);
-        tree.runs.iter().take_while(|run| may_fetch || run.files.iter().all(|file| file.is_local())).count()
+        // Even a local input may leave the disk during the merge.
+        let limit = if self.is_overflowing.load(SeqCst) { MAX_REMOTE_INPUTS } else { usize::MAX };
+        tree.runs.iter().take(limit).take_while(|run| may_fetch || run.files.iter().all(|file| file.is_local())).count()
     }
 
     fn lacks_space(&self) -> bool {
