@@ -35,6 +35,7 @@ import pytest
 import zstandard
 from botocore.exceptions import ClientError
 
+from aurora_mysql.catalog.collations.unicode14 import is_assigned
 from aurora_mysql.cluster.instance.plan_warm_up.shape_file import ShapeFile
 from aurora_mysql.cluster.state.instance_list import free_port
 from tests.support.cluster import Cluster, wait_for
@@ -73,12 +74,18 @@ def quoted(table: str) -> str:
     return "`{}`.`{}`".format(*table.split("."))
 
 
+def format_row(row: tuple[Any, ...]) -> str:
+    """Return `repr` as the recordings have it, with escapes for the characters that are newer than Unicode 14."""
+    text = repr(row)
+    return text if text.isascii() else "".join(one if is_assigned(one) else ascii(one)[1:-1] for one in text)
+
+
 def assert_rows(cluster: Cluster, seen: dict[str, Any], endpoint: str) -> None:
     for name, (count, digest) in seen.items():
         if name in QUERIES:
             assert str(query_as(cluster, *QUERIES[name], endpoint=endpoint)[0][0]) == str(count), name
             continue
-        lines = sorted(map(repr, query_as(cluster, "admin", f"SELECT * FROM {quoted(name)}", endpoint=endpoint)))
+        lines = sorted(map(format_row, query_as(cluster, "admin", f"SELECT * FROM {quoted(name)}", endpoint=endpoint)))
         assert (len(lines), hashlib.sha256("\n".join(lines).encode()).hexdigest()[:16]) == (count, digest), name
 
 

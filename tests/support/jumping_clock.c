@@ -3,6 +3,7 @@
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>
+#include <semaphore.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -29,4 +30,13 @@ int clock_gettime(clockid_t clock, struct timespec *now) {
     int failed = real(clock, now);
     if (!failed && ahead_s && clock == CLOCK_REALTIME) now->tv_sec += *ahead_s;
     return failed;
+}
+
+/* A Python that was built without sem_clockwait gives the kernel its deadlines as times of day. */
+int sem_timedwait(sem_t *semaphore, const struct timespec *deadline) {
+    static int (*real_wait)(sem_t *, const struct timespec *);
+    if (!real_wait) real_wait = dlsym(RTLD_NEXT, "sem_timedwait");
+    struct timespec real_deadline = *deadline;
+    if (ahead_s) real_deadline.tv_sec -= *ahead_s;
+    return real_wait(semaphore, &real_deadline);
 }

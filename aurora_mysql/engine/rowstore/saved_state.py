@@ -156,7 +156,6 @@ class Saver:
         if store is None or not self._file.is_durable or self._summarize() == self._saved:
             return
         try:
-            await self._workers.run(self._file.update_limit, store)
             while store is self._file.store:
                 is_saved = await self._try_save(store, spares_disk=spares_disk and self._spares_disk)
                 if is_saved or time.monotonic() >= deadline_s:
@@ -174,8 +173,8 @@ class Saver:
         tables = [(copy.native, copy.layout, copy.waiting_lsn or listed[1] + 1, copy.rows) for copy in copies]
 
         def export() -> Export | None:
-            self._file.update_limit(store)
-            found = store.export([(table[0], self._make_note(*table[1:])) for table in tables])
+            notes = [(table[0], self._make_note(*table[1:])) for table in tables]
+            found = self._file.write(store, lambda: store.export(notes))
             return (
                 None if found is None else Export(store, *found, min(one[2] for one in tables), store.get_position()[0])
             )
@@ -207,7 +206,7 @@ class Saver:
 
         def save() -> bool:
             notes = [(table[0], self._make_note(*table[1:])) for table in tables]
-            return store.save(self._volume_id, notes, spares_disk)
+            return self._file.write(store, lambda: store.save(self._volume_id, notes, spares_disk))
 
         is_saved = await self._workers.run(save)
         self._saved = summary if is_saved else None

@@ -35,6 +35,8 @@ _MAX_RESERVED_BYTES = 4 << 30
 _NEGLIGIBLE_BYTES = 16 << 20
 _MIN_MEMORY_BYTES = 1 << 20
 _FREE_SPACE = "the free disk space"
+#: After a write has filled the file, it keeps the runs that would fit in 1/N of its limit.
+_EVICTION_DIVISOR = 4
 #: A larger flush costs less per row, but scans must skip the deleted rows that wait for it.
 _MAX_FLUSH_BYTES = 32 << 20
 _FLUSH_INTERVAL_S = 5.0
@@ -260,6 +262,17 @@ class StoreFile:
             self.shared.make_room(store, limit_bytes, self.may_overflow)
         return limit_bytes
 
+    def write[T](self, store: Store, write: Callable[[], T]) -> T:
+        """Run a write that may be repeated. If the file is full, most runs leave it. Call this on a worker thread."""
+        limit_bytes = self.update_limit(store)
+        try:
+            return write()
+        except StoreFullError:
+            if self.shared is None or not self.may_overflow():
+                raise
+        self.shared.make_room(store, limit_bytes // _EVICTION_DIVISOR, self.may_overflow)
+        return write()
+
     def may_overflow(self) -> bool:
         """Return True if files may move to the chunk store. That wouldn't help a full disk that has a zone too."""
         shared = self.shared
@@ -290,11 +303,11 @@ class StoreFile:
 
     def flush(self, store: Store, horizon_lsn: Lsn) -> None:
         """Write the memtables to the file. Call this on a worker thread."""
-        self.update_limit(store)
         size_bytes = store.memtable_bytes
-        freed_bytes = store.flush(horizon_lsn)
+        freed_bytes = self.write(store, lambda: store.flush(horizon_lsn))
         if size_bytes >= self.flush_bytes and freed_bytes < size_bytes // 4 and self.is_full(store):
-            store.flush(self.get_horizon_lsn(), moves_all=True)  # an old snapshot keeps too many versions in memory
+            # An old snapshot keeps too many versions in memory.
+            self.write(store, lambda: store.flush(self.get_horizon_lsn(), moves_all=True))
 
     def schedule_flush(self) -> bool:
         """Arrange for recent changes to be flushed. Return False if the flushes have fallen too far behind."""

@@ -254,8 +254,7 @@ class TableCopy:
             native.collect(records, *_convert_change(self.layout, part))
             left_rows -= count_rows(part)
             if not left_rows or records.size_bytes >= self._file.flush_bytes * 3 // 4:
-                self._file.update_limit(self.store)
-                native.ingest(records, lsn, self._file.get_horizon_lsn())
+                self._file.write(self.store, lambda: native.ingest(records, lsn, self._file.get_horizon_lsn()))
                 yield True
 
     async def _redefine(self, lsn: Lsn, new: Redefinition) -> None:
