@@ -7,23 +7,21 @@ import dataclasses
 import logging
 import time
 from collections.abc import AsyncIterator, Callable
-from contextlib import ExitStack, asynccontextmanager, suppress
+from contextlib import ExitStack, asynccontextmanager, nullcontext, suppress
 from functools import partial
 
-from aurora_mysql.core._native import FetchError, StoreError
 from aurora_mysql.engine.engine import Engine
-from aurora_mysql.engine.rowstore.saved_state import Export
 from aurora_mysql.errors import CheckpointBlockedError, DamagedFileError, StorageError
 from aurora_mysql.storage.cache.upload import upload_checkpoint
 from aurora_mysql.storage.checkpoints.retention import is_mostly_new, is_proof_due, list_changed_chunks
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.checkpoints.sweep import Sweeper
-from aurora_mysql.storage.chunks.manifest import SharedRuns
 from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 from aurora_mysql.util.threads import ThreadPool, create_on_thread
 from replicas.continuation import continue_checkpoint, remove_continuation_files
 from replicas.proof import verify_checkpoint
-from replicas.shared_runs import ReadRedo, upload_runs
+from replicas.run_publisher import RunPublisher
+from replicas.shared_runs import ReadRedo
 
 log = logging.getLogger(__name__)
 
@@ -38,8 +36,6 @@ _PROOF_CPU_SHARE, _SHORT_PROOF_S = 0.1, 5.0
 _MAX_FAILURES = 3
 #: A request waits this long for a takeover, and then has the last checkpoint continued.
 _TAKEOVER_WAIT_S = 120.0
-#: A checkpoint waits this long for the row store's loads and catch-ups, and otherwise has only the complete tables.
-_EXPORT_WAIT_S = 30.0
 
 
 class Checkpointer:
@@ -55,7 +51,8 @@ class Checkpointer:
     """
 
     def __init__(self, engine: Engine, store: CheckpointStore, read_redo: ReadRedo | None = None) -> None:
-        self._read_redo, self._shared = read_redo, None if read_redo is None else engine.row_store.file.shared
+        shared = engine.row_store.file.shared
+        self._runs = None if shared is None or read_redo is None else RunPublisher(engine.row_store, shared, read_redo)
         self._engine, self._store, self._file = engine, store, engine.column_store.file
         self._lock, self._threads = asyncio.Lock(), ThreadPool(2, "checkpoint")
         self._next_proof_s, self._failures, self._is_suspect = 0.0, 0, False
@@ -66,7 +63,7 @@ class Checkpointer:
         self._continuation: asyncio.Task[None] | None = None
         self._continued_lsn = ZERO_LSN
         self._may_continue = False
-        self._sweeper, self._loop = Sweeper(store), asyncio.get_running_loop()
+        self._sweeper = Sweeper(store)
         remove_continuation_files(engine)
 
     @property
@@ -80,7 +77,7 @@ class Checkpointer:
         return 1 if self._file.size() <= SMALL_FILE_BYTES else 2 + max(self._file.base_lsn, self._continued_lsn)
 
     async def take(self, *, needs_proof: bool = False) -> Lsn:
-        """Publish a checkpoint at the visible LSN, unless a complete one exists already.
+        """Publish a checkpoint at the visible LSN, unless a complete one exists already. That may get newer runs.
 
         With `needs_proof` it is proved if the rate limit allows, so that the earlier ones and their redo can go.
 
@@ -102,6 +99,8 @@ class Checkpointer:
                     await self._publish_or_clean_up(needs_proof)
                 else:
                     await self._take_over_or_continue(needs_proof)
+            elif self.takeover is None and self._runs is not None:
+                await self._runs.replace_if_behind()
             self._sweeper.start_if_due()
             if self.takeover is None and self._may_prove():
                 self.proof = asyncio.create_task(self._prove_if_due(needs_proof), name="checkpoint-proof")
@@ -177,12 +176,11 @@ class Checkpointer:
 
     async def _publish(self, needs_proof: bool) -> None:
         store, began_s = self._store, time.monotonic()
-        export = await self._export_runs()
-        has_loss = export is not None and await asyncio.to_thread(store.loss_marker.is_set)
+        upload_runs = None if self._runs is None else await self._runs.export()
         frozen, lsn, time_us = await self._engine.freeze_file()
         upload = partial(upload_checkpoint, self._file, frozen, store, in_batches=self.takeover is not None)
-        upload_export = partial(self._upload_runs, export, lsn, has_loss)
-        async with self._pinning(upload) as names, self._pinning(upload_export) as runs:
+        pinning_runs = nullcontext() if upload_runs is None else self._pinning(partial(upload_runs, lsn))
+        async with self._pinning(upload) as names, pinning_runs as runs:
             now_us, root_id = time.time_ns() // 1000, store.chunks.codec.root_id
             formats = store.formats.read().active
             new = Checkpoint(
@@ -199,30 +197,13 @@ class Checkpointer:
             await self._stop_continuing()
             now_us = time.time_ns() // 1000
             new = dataclasses.replace(new, created_us=now_us, proved=is_proved, checked=not is_proved, runs=runs)
-            if self._shared is not None and runs is not None:
-                self._shared.record_checkpoint(lsn, is_own=True)
+            if self._runs is not None and runs is not None:
+                self._runs.record_checkpoint(lsn)
             await asyncio.to_thread(store.publish, new)
         await asyncio.to_thread(self._file.record_checkpoint, lsn)
         text = "checkpoint at LSN %d, %d bytes, %d new chunks, %s, took %.1f s"
         how = "proved" if new.proved else "checked"
         log.info(text, lsn, new.size_bytes, len(changed), how, time.monotonic() - began_s)
-
-    async def _export_runs(self) -> Export | None:
-        if self._shared is None or not await asyncio.to_thread(self._shared.is_active):
-            return None
-        return await self._engine.row_store.export(_EXPORT_WAIT_S)
-
-    def _upload_runs(self, export: Export | None, lsn: Lsn, has_loss: bool, pins: ExitStack) -> SharedRuns | None:
-        """The runs can be built again, so a checkpoint is published without them if they can't be stored."""
-        if export is None or self._shared is None or self._read_redo is None:
-            return None
-        try:
-            return upload_runs(self._shared, export, self._read_redo, lsn, pins, has_loss=has_loss)
-        except (StorageError, OSError, FetchError, StoreError) as error:
-            log.warning("the checkpoint at LSN %d lacks the row store: %s", lsn, error)
-            if isinstance(error, StoreError):
-                self._loop.call_soon_threadsafe(self._engine.row_store.file.on_failure, export.store, error)
-            return None
 
     def _should_prove_now(self, new: Checkpoint, base: Checkpoint, needs_proof: bool) -> bool:
         if new.size_bytes <= SMALL_FILE_BYTES or self._is_suspect:

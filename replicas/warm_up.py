@@ -90,7 +90,7 @@ class WarmUp:
             return
         began_s = time.monotonic()
         try:
-            lsn = await self._adopter.find_newest_lsn(self._engine.row_store.file.position[0])
+            lsn = await self._adopter.find_newest_lsn(self._engine.row_store.file.position[0], is_needed=True)
             if lsn is not None and self._attempts[lsn] < _ATTEMPTS:
                 await self._adopter.adopt(lsn, replaces=False)
                 self._attempts = Counter({lsn: self._attempts[lsn] + 1})

@@ -21,6 +21,7 @@ def run_prepare(commands: str, *paths: Path, checkout: Path = _ROOT) -> str:
 
 def enter_venv(extra: str, *modules: str) -> None:
     """Re-execute the running script in .venv with `extra` installed, unless it can import the project and `modules`."""
+    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # it would add seconds to each measured start
     needed = ("duckdb", "pymysql", "uvloop", *modules)
     if all(importlib.util.find_spec(name) is not None for name in needed):
         run_prepare('update_core "$1"')

@@ -21,19 +21,20 @@ from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rowstore.catch_up import CatchUp, RedoSource
 from aurora_mysql.engine.rowstore.downloads import maintain_regularly
+from aurora_mysql.engine.rowstore.exporter import Exporter
 from aurora_mysql.engine.rowstore.hot_keys import HotKeys, list_hot_keys, warm_tables
 from aurora_mysql.engine.rowstore.load_policy import Coverage, must_stay
 from aurora_mysql.engine.rowstore.loader import TableLoader
 from aurora_mysql.engine.rowstore.merger import merge_regularly
 from aurora_mysql.engine.rowstore.redefinition import plan_more_indexes, plan_redefinition
 from aurora_mysql.engine.rowstore.save_schedule import SAVE_INTERVAL_S, SaveSchedule
-from aurora_mysql.engine.rowstore.saved_state import Export, SavedState, Saver, open_saved_state, open_shared_state
+from aurora_mysql.engine.rowstore.saved_state import SavedState, Saver, open_saved_state, open_shared_state
 from aurora_mysql.engine.rowstore.shared_files import SharedFiles
 from aurora_mysql.engine.rowstore.store_file import StoreFile
 from aurora_mysql.engine.rowstore.table_changes import TableChanges
 from aurora_mysql.engine.rowstore.table_copy import TableCopy, count_rows, estimate_growth
 from aurora_mysql.engine.rowstore.table_rows import MAX_WAIT_S, TableRows
-from aurora_mysql.engine.rowstore.warming import Activity, Warming, is_large
+from aurora_mysql.engine.rowstore.warming import Warming
 from aurora_mysql.engine.rowstore.workers import Workers
 from aurora_mysql.engine.time_slice import wait_unless_killed
 from aurora_mysql.errors import StorageError
@@ -52,7 +53,6 @@ BULK_ROWS = 10_000
 _MAX_LARGE_WAIT_S = 30.0
 #: Unused tables are looked for this often.
 _EVICTION_INTERVAL_S = 60.0
-_EXPORT_POLL_S = 0.05
 
 
 class RowStore:
@@ -92,6 +92,7 @@ class RowStore:
         self.loader = TableLoader(self.file, self._workers, apply_queue, self.changes.changed_lsn)
         self.warming = Warming(self.loader, self._tables, self.table, self._estimate_rows)
         self.saver = Saver(self.file, self._workers, redo.volume_id if redo else "", self._list_saveable)
+        self.exporter = Exporter(self._tables, self.warming, self.saver, collector)
         #: The saved tables while they catch up, the task that runs that, and since when statements wait for it.
         self._catch_up: tuple[CatchUp, asyncio.Task[str | None]] | None = None
         self._catch_up_awaited_s: float | None = None
@@ -173,28 +174,10 @@ class RowStore:
 
     def list_large_tables(self) -> list[tuple[Table, int]]:
         """Return the large tables that the store has, with their ids."""
-        large = filter(is_large, self._tables.values())
-        return [(one.copy.native, one.keys.table.id) for one in large if one.copy is not None and one.is_loaded]
+        return [(copy.native, copy.last_layout.table.id) for copy in self.exporter.list_copies()]
 
     async def list_hot_keys(self) -> HotKeys:
         return await self._workers.run(list_hot_keys, self.list_large_tables())
-
-    async def export(self, timeout_s: float) -> Export | None:
-        """Export the large tables. Loads, catch-ups and schema changes may take up to `timeout_s` to finish first."""
-
-        def is_wanted(copy: TableCopy) -> bool:
-            return is_large(self._tables[copy.last_layout.table.id])
-
-        deadline_s = time.monotonic() + timeout_s
-        while any(map(is_large, self._tables.values())):
-            is_late = time.monotonic() >= deadline_s
-            if (self.warming.activity == Activity.READY and self.saver.can_save) or is_late:
-                export = await self.saver.try_export(is_wanted)
-                self._collector.collect()  # this waits for a commit whose rows the core is still installing
-                if export is not None or is_late or not any(map(is_wanted, self._list_used())):
-                    return export
-            await asyncio.sleep(_EXPORT_POLL_S)
-        return None
 
     def _start_catch_up(self, saved: SavedState, redo: RedoSource, *, replaces: bool) -> asyncio.Task[str | None]:
         assert self._catch_up is None

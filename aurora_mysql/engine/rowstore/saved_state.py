@@ -55,13 +55,22 @@ class SavedState:
 
 @dataclass(frozen=True, slots=True)
 class Export:
-    """The files of some tables, which have every commit before `next_lsn`, and none after `last_lsn`."""
+    """The files of some tables, which have every commit before `next_lsn`, and none after `last_lsn`.
+
+    `indexed_tables` is the result of :func:`count_indexed` for those tables.
+    """
 
     store: Store
     root: bytes
     files: Sequence[RunFile]
     next_lsn: Lsn
     last_lsn: Lsn
+    indexed_tables: int = 0
+
+
+def count_indexed(copies: Sequence[TableCopy]) -> int:
+    """Return the number of tables whose indexes are all built."""
+    return sum([not copy.native.has_unbuilt_indexes for copy in copies])
 
 
 def open_saved_state(file: StoreFile, path: Path, volume_id: str) -> SavedState:
@@ -164,20 +173,18 @@ class Saver:
         except (StoreError, OSError) as error:
             self._file.on_failure(store, error)
 
-    async def try_export(self, is_wanted: Callable[[TableCopy], bool]) -> Export | None:
+    async def try_export(self, copies: Sequence[TableCopy]) -> Export | None:
         """Export some tables, unless there is none or a schema change is in the way."""
         store, listed = self._file.store, self._list_copies()
-        copies = [] if listed is None else list(filter(is_wanted, listed[0]))
         if store is None or listed is None or not copies:
             return None
         tables = [(copy.native, copy.layout, copy.waiting_lsn or listed[1] + 1, copy.rows) for copy in copies]
+        next_lsn, indexed = min(one[2] for one in tables), count_indexed(copies)
 
         def export() -> Export | None:
             notes = [(table[0], self._make_note(*table[1:])) for table in tables]
             found = self._file.write(store, lambda: store.export(notes))
-            return (
-                None if found is None else Export(store, *found, min(one[2] for one in tables), store.get_position()[0])
-            )
+            return None if found is None else Export(store, *found, next_lsn, store.get_position()[0], indexed)
 
         try:
             return await self._workers.run(export)

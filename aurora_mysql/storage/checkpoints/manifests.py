@@ -11,7 +11,7 @@ from pathlib import PurePosixPath
 from aurora_mysql.errors import StorageError
 from aurora_mysql.storage.chunks.blob_store import BlobStore, log_level_for, write_quorum
 from aurora_mysql.storage.chunks.index import ReadIndex
-from aurora_mysql.storage.chunks.manifest import Checkpoint, SharedRuns, encode_manifest, try_decode_manifest
+from aurora_mysql.storage.chunks.manifest import Checkpoint, encode_manifest, try_decode_manifest
 from aurora_mysql.storage.chunks.store import ChunkStore
 from aurora_mysql.util.lsn import Lsn
 
@@ -160,7 +160,7 @@ class Manifests:
 
 
 def _summarize(checkpoint: Checkpoint) -> Checkpoint:
-    runs = checkpoint.runs and SharedRuns(checkpoint.runs.root)
+    runs = checkpoint.runs and dataclasses.replace(checkpoint.runs, parts=())
     return dataclasses.replace(checkpoint, chunks=(), redo=(), runs=runs)
 
 

@@ -127,8 +127,33 @@ class CheckpointStore:
         """Record that the published and pinned `checkpoint` was read in full. Raises StorageError."""
         with self.lock("alone"):
             self._check_pinned(checkpoint)
-            proved = dataclasses.replace(checkpoint, proved=True)
-            self.manifests.write(CHECKPOINTS, to_manifest_name(checkpoint.lsn), proved)
+            # Its runs may have been replaced during the proof.
+            same = (one for one in self._read_checkpoints() if one.lsn == checkpoint.lsn)
+            current = next((one for one in same if one.chunks == checkpoint.chunks), checkpoint)
+            self.manifests.write(CHECKPOINTS, to_manifest_name(current.lsn), dataclasses.replace(current, proved=True))
+
+    def replace_runs(self, lsn: Lsn, runs: SharedRuns) -> None:
+        """Give the checkpoint at `lsn` other stored and pinned runs of the same rows. Raises StorageError."""
+        with self.lock("publishing"), self.lock("alone") as check:
+            self.check_history()
+            checkpoints = self._read_checkpoints()
+            if (old := next((one for one in checkpoints if one.base_lsn == one.lsn == lsn), None)) is None:
+                raise StorageError("it has expired")
+            self.check_own(old)
+            # If a store misses this write, the later time tells the two manifests apart.
+            formats = old.formats | self.formats.read().active
+            new = dataclasses.replace(old, runs=runs, formats=formats, created_us=old.created_us + 1)
+            self._check_pinned_runs(new, self.list_pins())
+            check()
+            self.manifests.write(CHECKPOINTS, to_manifest_name(lsn), new)
+            retained = [new if one is old else one for one in checkpoints]
+            self.collector.collect(check, retained, [old], may_defer=True)
+
+    def list_newest_run_chunks(self) -> tuple[str, ...]:
+        """Return the chunks of the newest verified checkpoint's runs. Raises StorageError without a quorum."""
+        # One zone may have missed a replacement of the runs, and name chunks that are deleted.
+        verified = (one for one in self._select_own(self._read_checkpoints()) if one.is_verified)
+        return next((one.run_chunks for one in verified), ())
 
     def withdraw_unproved(self) -> int:
         """Drop the checkpoints after the newest proved one, which may share a damaged block. Return their number."""
@@ -507,9 +532,13 @@ class CheckpointStore:
     def _check_pinned(self, checkpoint: Checkpoint) -> None:
         """Raise StorageError if the pin has ended with its connections, because the chunks may then be collected."""
         pins = self.list_pins()
-        has_runs = checkpoint.runs is None or any(pin.run_chunks == checkpoint.run_chunks for pin in pins)
-        if not (has_runs and any(pin.chunks == checkpoint.chunks for pin in pins)):
+        self._check_pinned_runs(checkpoint, pins)
+        if not any(pin.chunks == checkpoint.chunks for pin in pins):
             raise StorageError(f"the pin of the checkpoint at LSN {checkpoint.lsn} was lost during its verification")
+
+    def _check_pinned_runs(self, checkpoint: Checkpoint, pins: Sequence[Checkpoint]) -> None:
+        if checkpoint.runs is not None and not any(pin.run_chunks == checkpoint.run_chunks for pin in pins):
+            raise StorageError(f"the pin of the runs at LSN {checkpoint.lsn} was lost")
 
     def _read_checkpoints(self) -> list[Checkpoint]:
         return list(self.manifests.read_all(CHECKPOINTS, self.cluster_id, require_quorum=True).values())

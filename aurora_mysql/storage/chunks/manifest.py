@@ -43,11 +43,13 @@ class SharedRuns:
         root: what the core needs to open them, in Base64. It has no user data.
         parts: the chunks of their files.
         redo: the chunks of the redo that brings them to `base_lsn`.
+        indexed_tables: how many of the tables have all their indexes.
     """
 
     root: str
     parts: tuple[str, ...] = ()
     redo: tuple[str, ...] = ()
+    indexed_tables: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,7 +168,8 @@ def decode_manifest(data: bytes, source: str, read_index: ReadIndex = refuse_rea
         if "index" in values:
             lists["chunks"] = IndexedNames(values.pop("index"), values.pop("chunk_count"), read_index)
         if runs := values.get("runs"):
-            values["runs"] = SharedRuns(runs["root"], tuple(runs["parts"]), tuple(runs["redo"]))
+            parts, redo = tuple(runs["parts"]), tuple(runs["redo"])
+            values["runs"] = SharedRuns(runs["root"], parts, redo, runs.get("indexed_tables", 0))
         flags = {key: document.get(key, False) for key in ("proved", "checked")}
         return Checkpoint(**{**values, **lists, **flags})
     except (ValueError, KeyError, TypeError, AttributeError) as error:
