@@ -99,7 +99,7 @@ class Checkpointer:
                     await self._publish_or_clean_up(needs_proof)
                 else:
                     await self._take_over_or_continue(needs_proof)
-            elif self.takeover is None and self._runs is not None:
+            elif self.takeover is None and self._runs is not None and not needs_proof:
                 await self._runs.replace_if_behind()
             self._sweeper.start_if_due()
             if self.takeover is None and self._may_prove():
@@ -176,10 +176,10 @@ class Checkpointer:
 
     async def _publish(self, needs_proof: bool) -> None:
         store, began_s = self._store, time.monotonic()
-        upload_runs = None if self._runs is None else await self._runs.export()
+        export = None if self._runs is None else await self._runs.export()
         frozen, lsn, time_us = await self._engine.freeze_file()
         upload = partial(upload_checkpoint, self._file, frozen, store, in_batches=self.takeover is not None)
-        pinning_runs = nullcontext() if upload_runs is None else self._pinning(partial(upload_runs, lsn))
+        pinning_runs = nullcontext() if self._runs is None else self._pinning(partial(self._runs.upload, export, lsn))
         async with self._pinning(upload) as names, pinning_runs as runs:
             now_us, root_id = time.time_ns() // 1000, store.chunks.codec.root_id
             formats = store.formats.read().active

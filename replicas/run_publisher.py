@@ -37,25 +37,28 @@ class RunPublisher:
     def __init__(self, row_store: RowStore, shared: SharedFiles, read_redo: ReadRedo) -> None:
         self._row_store, self._shared, self._store, self._read_redo = row_store, shared, shared.checkpoints, read_redo
         self._loop, self._replacements = asyncio.get_running_loop(), Counter[Lsn]()
+        self._has_loss = False
 
-    async def export(self) -> Callable[[Lsn, ExitStack], SharedRuns | None] | None:
-        """Export the large tables, if there are any. Return a blocking function that calls :func:`upload_runs`."""
+    async def export(self) -> Export | None:
+        """Export the large tables, if there are any and the cluster may share them."""
         if not await asyncio.to_thread(self._shared.is_active):
             return None
-        if (export := await self._row_store.exporter.export(_EXPORT_WAIT_S)) is None:
+        export = await self._row_store.exporter.export(_EXPORT_WAIT_S)
+        # The upload of the DuckDB file clears this marker.
+        self._has_loss = export is not None and await asyncio.to_thread(self._store.loss_marker.is_set)
+        return export
+
+    def upload(self, export: Export | None, lsn: Lsn, pins: ExitStack) -> SharedRuns | None:
+        """Call :func:`upload_runs`, or return None if that fails. This blocks, and any thread may call it."""
+        if export is None:
             return None
-        has_loss = await asyncio.to_thread(self._store.loss_marker.is_set)
-
-        def upload(lsn: Lsn, pins: ExitStack) -> SharedRuns | None:
-            try:
-                return upload_runs(self._shared, export, self._read_redo, lsn, pins, has_loss=has_loss)
-            except (StorageError, OSError, FetchError, StoreError) as error:
-                log.warning("the checkpoint at LSN %d lacks the row store: %s", lsn, error)
-                if isinstance(error, StoreError):
-                    self._loop.call_soon_threadsafe(self._row_store.file.on_failure, export.store, error)
-                return None
-
-        return upload
+        try:
+            return upload_runs(self._shared, export, self._read_redo, lsn, pins, has_loss=self._has_loss)
+        except (StorageError, OSError, FetchError, StoreError) as error:
+            log.warning("the checkpoint at LSN %d lacks the row store: %s", lsn, error)
+            if isinstance(error, StoreError):
+                self._loop.call_soon_threadsafe(self._row_store.file.on_failure, export.store, error)
+            return None
 
     def record_checkpoint(self, lsn: Lsn) -> None:
         self._shared.record_checkpoint(lsn, is_own=True)
@@ -65,9 +68,9 @@ class RunPublisher:
 
         An idle cluster takes no further checkpoint, so each new instance would otherwise have to repeat that work.
         """
-        lsn, time_us = self._row_store.file.position
-        indexed = count_indexed(self._row_store.exporter.list_copies())
-        if not indexed or self._replacements[lsn] >= _MAX_REPLACEMENTS:
+        exporter, (lsn, time_us) = self._row_store.exporter, self._row_store.file.position
+        indexed = count_indexed(exporter.list_copies())
+        if not indexed or not exporter.is_ready(lsn) or self._replacements[lsn] >= _MAX_REPLACEMENTS:
             return
 
         def is_behind(read: Callable[[], Sequence[Checkpoint]]) -> bool:
@@ -77,15 +80,16 @@ class RunPublisher:
             # Another process may have replaced the runs since the summary was read.
             if not await asyncio.to_thread(lambda: is_behind(self._store.summarize) and is_behind(self._store.all)):
                 return
-            if (upload := await self.export()) is not None and self._row_store.file.position[0] == lsn:
+            export = await self.export()
+            if export is not None and export.last_lsn <= lsn < export.next_lsn and export.indexed_tables >= indexed:
                 self._replacements = Counter({lsn: self._replacements[lsn] + 1})
-                await asyncio.to_thread(self._replace, lsn, upload)
+                await asyncio.to_thread(self._replace, export, lsn)
         except (StorageError, OSError) as error:
             log.warning("the checkpoint at LSN %d can't get a newer row store: %s", lsn, error)
 
-    def _replace(self, lsn: Lsn, upload: Callable[[Lsn, ExitStack], SharedRuns | None]) -> None:
+    def _replace(self, export: Export, lsn: Lsn) -> None:
         with ExitStack() as pins:
-            if (runs := upload(lsn, pins)) is not None:
+            if (runs := self.upload(export, lsn, pins)) is not None:
                 self.record_checkpoint(lsn)
                 self._store.replace_runs(lsn, runs)
                 log.info("the checkpoint at LSN %d has a newer row store", lsn)

@@ -48,6 +48,8 @@ type _Schema = tuple[
 ]
 #: A row count, and each column's Arrow buffers: validity, fixed-width values or offsets, and string data.
 type _Batch = tuple[int, list[tuple[bytes, bytes, bytes]]]
+#: The fields of a `RowsBefore`.
+type _Before = tuple[Iterable[_Row | None] | None, Iterable[_Row | None]]
 
 # The core returns plain tuples. These are the fields of the classes with the same names in `core/types.py`.
 type _NativeTotals = tuple[float, float, float, float, int, int, list[tuple[int, float]]]
@@ -994,6 +996,8 @@ class Table:
     memtable_bytes: int
     has_unbuilt_indexes: bool
     has_oversized_rows: bool
+    #: Some rows are not on the disk, so a flush would fetch those that a change without `before` replaces.
+    needs_before_images: bool
 
     def get(self, key: _Row, lsn: Lsn) -> Rows | None: ...
     def scan(
@@ -1007,9 +1011,16 @@ class Table:
         sort_by_key: bool,
     ) -> Rows | None:
         """Read `ranges` of an index. Both bounds are inclusive, and may be prefixes of a key."""
-    def apply(self, deleted: Iterable[_Row], rows: Iterable[_Row], lsn: Lsn, horizon_lsn: Lsn) -> None:
+    def apply(
+        self,
+        deleted: Iterable[_Row],
+        rows: Iterable[_Row],
+        lsn: Lsn,
+        horizon_lsn: Lsn,
+        batches: Sequence[_Batch] = ...,
+        before: _Before | None = None,
+    ) -> None:
         """Add the commit `lsn` without I/O. No open snapshot is older than `horizon_lsn`."""
-    def apply_batch(self, batch: _Batch, lsn: Lsn, horizon_lsn: Lsn) -> None: ...
     def redefine(
         self,
         schema: _Schema,
@@ -1024,7 +1035,12 @@ class Table:
         for a new one. `added` is one row with the values of the new columns. A new index needs a build.
         """
     def collect(
-        self, records: Records, deleted: Iterable[_Row], rows: Iterable[_Row], batches: Sequence[_Batch]
+        self,
+        records: Records,
+        deleted: Iterable[_Row],
+        rows: Iterable[_Row],
+        batches: Sequence[_Batch],
+        before: _Before | None = None,
     ) -> None: ...
     def ingest(self, records: Records, lsn: Lsn, horizon_lsn: Lsn) -> None:
         """Move collected records of the commit `lsn` straight to the file."""

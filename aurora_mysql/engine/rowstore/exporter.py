@@ -34,7 +34,8 @@ class Exporter:
         deadline_s, lsn = time.monotonic() + timeout_s, self._collector.collect()
         while any(map(is_large, self._tables.values())):
             is_late = time.monotonic() >= deadline_s
-            if self._is_ready(lsn) or is_late:
+            if self.is_ready(lsn) or is_late:
+                await self._saver.flush()
                 export = await self._saver.try_export(self.list_copies())
                 self._collector.collect()  # this waits for a commit whose rows the core is still installing
                 if export is not None or is_late or not self.list_copies():
@@ -42,6 +43,7 @@ class Exporter:
             await asyncio.sleep(_POLL_S)
         return None
 
-    def _is_ready(self, lsn: Lsn) -> bool:
+    def is_ready(self, lsn: Lsn) -> bool:
+        """Return True if the store has applied the commits up to `lsn`, and is building nothing."""
         has_commits = all(copy.waiting_lsn is None or copy.waiting_lsn > lsn for copy in self.list_copies())
         return has_commits and self._warming.activity == Activity.READY and self._saver.can_save

@@ -13,7 +13,7 @@ from weakref import WeakKeyDictionary
 import msgpack
 
 from aurora_mysql.catalog.model import CatalogDelta, Index, IndexPart
-from aurora_mysql.core._native import RunFile, SavedTable, Store, StoreError, Table, UnstorableError
+from aurora_mysql.core._native import FetchError, RunFile, SavedTable, Store, StoreError, Table, UnstorableError
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.rowstore.layout import StoreLayout
 from aurora_mysql.engine.rowstore.store_file import StoreFile
@@ -172,6 +172,16 @@ class Saver:
                 await asyncio.sleep(_RETRY_S)
         except (StoreError, OSError) as error:
             self._file.on_failure(store, error)
+
+    async def flush(self) -> None:
+        """Empty the memtables before an export, which has their rows but not the before-images of those."""
+        if (store := self._file.store) is not None and store.memtable_bytes:
+            try:
+                await self._workers.run(self._file.flush, store, self._file.get_horizon_lsn())
+            except FetchError as error:
+                log.debug("the row store is closing: %s", error)
+            except (StoreError, OSError) as error:
+                self._file.on_failure(store, error)
 
     async def try_export(self, copies: Sequence[TableCopy]) -> Export | None:
         """Export some tables, unless there is none or a schema change is in the way."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import deque
-from collections.abc import Callable, Coroutine, Generator, Iterable, Iterator
+from collections.abc import Callable, Coroutine, Generator
 from itertools import groupby, takewhile
 
 import duckdb
@@ -25,6 +25,7 @@ from aurora_mysql.engine.commit_log import MAX_INLINE_ENCODED_ROWS
 from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.engine.rowstore.layout import Batch, StoreLayout
 from aurora_mysql.engine.rowstore.load_policy import SMALL_TABLE_ROWS
+from aurora_mysql.engine.rowstore.native_changes import apply_change, collect_change, split_changes
 from aurora_mysql.engine.rowstore.pauses import Pauses
 from aurora_mysql.engine.rowstore.redefinition import Redefinition
 from aurora_mysql.engine.rowstore.store_file import StoreFile
@@ -32,9 +33,8 @@ from aurora_mysql.engine.rowstore.unapplied import LoggedChange
 from aurora_mysql.engine.rowstore.workers import Workers
 from aurora_mysql.engine.time_slice import wait_unless_killed
 from aurora_mysql.errors import StorageError
-from aurora_mysql.redo.column_rows import ColumnRows
-from aurora_mysql.redo.record import Row, TableChange
-from aurora_mysql.redo.spilled_changes import count_inserted, is_spilled, load_change, measure_change
+from aurora_mysql.redo.record import TableChange
+from aurora_mysql.redo.spilled_changes import count_inserted, is_spilled, measure_change
 from aurora_mysql.util.gil import yield_gil
 from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
@@ -110,7 +110,7 @@ class TableCopy:
         self.rows += estimate_growth(change)
         if self._applying is None and commit_rows <= MAX_INLINE_ROWS and self._is_quick(change):
             try:
-                _apply_change(self.native, self.layout, lsn, change, horizon_lsn)
+                apply_change(self.native, self.layout, lsn, change, horizon_lsn)
             except (UnstorableError, pa.ArrowException) as error:
                 self._fail(error)
             return
@@ -216,7 +216,7 @@ class TableCopy:
             if isinstance(first, Redefinition):
                 await self._redefine(lsn, first)
             elif self._backlog_rows <= MAX_INLINE_ROWS and self._is_quick(first):
-                _apply_change(self.native, self.layout, lsn, first, horizon_lsn)
+                apply_change(self.native, self.layout, lsn, first, horizon_lsn)
             else:
                 leading = takewhile(lambda item: isinstance(item[1], TableChange), self._backlog)
                 changes = [(at, change) for at, change in leading if isinstance(change, TableChange)]
@@ -240,8 +240,8 @@ class TableCopy:
             if sum(map(count_rows, changes)) >= _MIN_INGESTED_ROWS:
                 yield from self._ingest(lsn, changes)
                 continue
-            for number, part in enumerate(_split_changes(changes, MAX_INLINE_ROWS)):
-                _apply_change(self.native, self.layout, lsn, part, self._file.get_horizon_lsn())
+            for number, part in enumerate(split_changes(changes, MAX_INLINE_ROWS)):
+                apply_change(self.native, self.layout, lsn, part, self._file.get_horizon_lsn())
                 if self._file.is_full(self.store):
                     self._file.flush(self.store, self._file.get_horizon_lsn())
                     yield True
@@ -250,8 +250,8 @@ class TableCopy:
 
     def _ingest(self, lsn: Lsn, changes: list[TableChange]) -> Generator[bool]:
         native, records, left_rows = self.native, Records(), sum(map(count_rows, changes))
-        for part in _split_changes(changes, _MIN_INGESTED_ROWS):
-            native.collect(records, *_convert_change(self.layout, part))
+        for part in split_changes(changes, _MIN_INGESTED_ROWS):
+            collect_change(native, self.layout, records, part)
             left_rows -= count_rows(part)
             if not left_rows or records.size_bytes >= self._file.flush_bytes * 3 // 4:
                 self._file.write(self.store, lambda: native.ingest(records, lsn, self._file.get_horizon_lsn()))
@@ -297,26 +297,3 @@ class TableCopy:
             self._file.finish_fill(self.store, filler, pause)
         except (UnstorableError, StoreFullError) as error:
             raise ReloadError(error) from None
-
-
-def _split_changes(changes: list[TableChange], rows: int) -> Iterator[TableChange]:
-    for change in map(load_change, changes):
-        for start in range(0, max(len(change.upserts), len(change.deletes)), rows):
-            yield TableChange(
-                change.table_id, change.upserts[start : start + rows], change.deletes[start : start + rows]
-            )
-
-
-def _convert_change(layout: StoreLayout, change: TableChange) -> tuple[Iterable[Row], Iterable[Row], list[Batch]]:
-    """Return the deleted keys in the store's layout, and the new rows either as such or as batches."""
-    deleted, rows = change.deletes and layout.normalized_keys.select(change.deletes), change.upserts
-    if type(rows) is ColumnRows:
-        return deleted, (), layout.convert(rows.table.to_batches())
-    return deleted, layout.derived_values.extend(rows), []
-
-
-def _apply_change(native: Table, layout: StoreLayout, lsn: Lsn, change: TableChange, horizon_lsn: Lsn) -> None:
-    deleted, rows, batches = _convert_change(layout, change)
-    native.apply(deleted, rows, lsn, horizon_lsn)
-    for batch in batches:
-        native.apply_batch(batch, lsn, horizon_lsn)

@@ -140,12 +140,17 @@ class CheckpointStore:
             if (old := next((one for one in checkpoints if one.base_lsn == one.lsn == lsn), None)) is None:
                 raise StorageError("it has expired")
             self.check_own(old)
-            # If a store misses this write, the later time tells the two manifests apart.
+            # The latest time counts if a store misses this write, or has got an earlier one that failed.
+            created_us = max(old.created_us + 1, time.time_ns() // 1000)
             formats = old.formats | self.formats.read().active
-            new = dataclasses.replace(old, runs=runs, formats=formats, created_us=old.created_us + 1)
+            new = dataclasses.replace(old, runs=runs, formats=formats, created_us=created_us)
             self._check_pinned_runs(new, self.list_pins())
             check()
-            self.manifests.write(CHECKPOINTS, to_manifest_name(lsn), new)
+            try:
+                self.manifests.write(CHECKPOINTS, to_manifest_name(lsn), new)
+            except StorageError:
+                self.loss_marker.set()  # one store may have the manifest, whose runs are then collected
+                raise
             retained = [new if one is old else one for one in checkpoints]
             self.collector.collect(check, retained, [old], may_defer=True)
 

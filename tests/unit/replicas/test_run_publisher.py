@@ -10,9 +10,9 @@ from aurora_mysql.engine.rowstore.shared_files import SharedFiles
 from aurora_mysql.engine.rowstore.table_copy import TableCopy
 from aurora_mysql.errors import StorageError
 from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, to_manifest_name
+from aurora_mysql.storage.chunks.blob_store import LocalBlobStore
 from aurora_mysql.storage.chunks.manifest import Checkpoint, SharedRuns
 from aurora_mysql.util.formats import READABLE_FORMATS, FixedFormats
-from replicas import run_publisher
 from replicas.run_publisher import are_runs_behind
 from tests.support.sharing_world import MANY_ROWS, small_limits, with_world  # noqa: F401
 
@@ -57,15 +57,16 @@ def test_an_export_waits_for_a_large_commit(tmp_path, monkeypatch):
     async def work(world):
         writer = await world.add_writer(MANY_ROWS)
         monkeypatch.setattr(TableCopy, "_apply_changes", apply_later)
-        await writer.run(UPDATE_HALF)
+        await writer.run("UPDATE t SET k = k + 7")
+        assert writer.get_stored().copy.waiting_lsn
         exporter = writer.engine.row_store.exporter
-        export = exporter.export
+        is_ready = exporter.is_ready
 
-        def export_and_release(timeout_s):
-            asyncio.get_running_loop().call_soon(may_apply.set)  # this runs once the export waits
-            return export(timeout_s)
+        def release_when_asked(lsn):
+            asyncio.get_running_loop().call_soon(may_apply.set)
+            return is_ready(lsn)
 
-        exporter.export = export_and_release
+        exporter.is_ready = release_when_asked
         await writer.checkpointer.take()
         assert writer.checkpoints.all()[0].runs.redo == ()
 
@@ -113,8 +114,9 @@ def test_neither_a_proof_nor_an_outdated_zone_brings_replaced_runs_back(tmp_path
         with store.pin(lambda _: old):
             await writer.checkpointer.take()
             new = store.all()[0]
+            store.manifests.write(CHECKPOINTS, to_manifest_name(old.lsn), dataclasses.replace(new, proved=False))
             store.record_proof(old)
-        assert store.all()[0].runs == new.runs != old.runs
+        assert store.all()[0] == new and new.proved and new.runs != old.runs
         store.location[0].write(key, outdated)
         assert store.list_newest_run_chunks() == new.run_chunks
 
@@ -122,20 +124,51 @@ def test_neither_a_proof_nor_an_outdated_zone_brings_replaced_runs_back(tmp_path
 
 
 def test_a_failed_replacement_keeps_the_runs_and_is_not_repeated_for_ever(tmp_path, monkeypatch):
-    attempts, upload = [], run_publisher.upload_runs
+    attempts, put = [], SharedFiles._put
 
-    def upload_and_fail(*arguments, **options):
-        attempts.append(upload(*arguments, **options))
+    def put_and_fail(*arguments):
+        attempts.append(put(*arguments))
         raise StorageError("the zones are full")
 
     async def work(world):
         writer = await world.add_writer(200)
         store, old = writer.checkpoints, await take_with_late_commit(writer, "DELETE FROM t WHERE id = 1")
-        monkeypatch.setattr(run_publisher, "upload_runs", upload_and_fail)
+        monkeypatch.setattr(SharedFiles, "_put", put_and_fail)
         for _ in range(5):
             await writer.checkpointer.take()
         assert len(attempts) == 3 and store.all()[0] == old
-        assert store.chunks.list_stored().issuperset(old.listed_chunks)
+        assert store.chunks.list_stored() == {name for one in store.all() for name in one.listed_chunks}
+
+    with_world(tmp_path, work)
+
+
+def test_a_replacement_that_only_one_zone_has_yields_to_the_next(tmp_path, monkeypatch):
+    failing, write, read = [], LocalBlobStore.write, LocalBlobStore.list_names
+
+    def fail_for_manifests(method):
+        def call(zone, key, *arguments):
+            if key.startswith(CHECKPOINTS) and (method, str(zone)) in failing:
+                raise OSError("no answer")
+            return method(zone, key, *arguments)
+
+        return call
+
+    monkeypatch.setattr(LocalBlobStore, "write", fail_for_manifests(write))
+    monkeypatch.setattr(LocalBlobStore, "list_names", fail_for_manifests(read))
+
+    async def work(world):
+        writer = await world.add_writer(200)
+        store, (first, *others) = writer.checkpoints, map(str, writer.checkpoints.location)
+        await take_with_late_commit(writer, "DELETE FROM t WHERE id = 1")
+        failing[:] = [(write, zone) for zone in others]
+        await writer.checkpointer.take()
+        assert store.loss_marker.is_set()
+        failing[:] = [(write, first), (read, first)]
+        store.all()  # this forgets the summary of the first zone's manifest
+        await writer.checkpointer.take()
+        failing.clear()
+        store.collect()
+        assert not store.all()[0].runs.redo and store.chunks.list_stored().issuperset(store.all()[0].run_chunks)
 
     with_world(tmp_path, work)
 

@@ -12,7 +12,7 @@ use super::images::{Column, append_image};
 use super::released_keys::ReleasedKeys;
 use super::{Conversion, Failure};
 use crate::values::rows::RowSet;
-use crate::values::{Value, Values, encode_values, key};
+use crate::values::{Values, key, restore_row};
 
 /// A rows event ends with the first row beyond this size.
 const ROWS_EVENT_BYTES: usize = 32 << 10;
@@ -132,7 +132,10 @@ pub fn split<'a>(table: &'a Table, changes: &'a [Change], out: &mut [Vec<TableRo
                 tables.push(TableRows { table, deleted: Vec::new(), updated: Vec::new(), inserted: Vec::new() });
             }
             let rows = tables.last_mut().expect("the table was added");
-            match old_values.map(|old_values| restore(row, old_values)).transpose()? {
+            let restore = |old_values| {
+                restore_row(row, old_values).ok_or_else(|| Failure::Other("a before-image is malformed".into()))
+            };
+            match old_values.map(restore).transpose()? {
                 None if is_deleted => rows.deleted.push(row),
                 None => rows.inserted.push(row),
                 Some(old) if old == row => {}
@@ -141,18 +144,6 @@ pub fn split<'a>(table: &'a Table, changes: &'a [Change], out: &mut [Vec<TableRo
         }
     }
     Ok(())
-}
-
-/// Returns the row that `row` has replaced.
-fn restore(row: &[u8], old_values: &[u8]) -> Result<Vec<u8>, Failure> {
-    let (mut values, mut pairs) = (Values(row).collect::<Vec<_>>(), Values(old_values));
-    while let Some(position) = pairs.next() {
-        let position = if let Value::Int(number) = position { usize::try_from(number).ok() } else { None };
-        let (target, old) = (position.and_then(|at| values.get_mut(at)).zip(pairs.next()))
-            .ok_or_else(|| Failure::Other("a before-image is malformed".into()))?;
-        *target = old;
-    }
-    Ok(encode_values(&values))
 }
 
 impl TableRows<'_> {

@@ -11,6 +11,7 @@ use zstd::bulk::Decompressor;
 
 use crate::base::ids::{Lsn, TableId};
 use crate::redo::change::{Change, Part, read_body};
+use crate::store::before_images::BeforeImages;
 use crate::values::rows::RowSet;
 use crate::wire::msgpack::{Reader, Token};
 
@@ -30,7 +31,7 @@ pub struct RowChange {
     pub table: TableId,
     pub upserts: Arc<RowSet>,
     pub deletes: Arc<RowSet>,
-    pub before: Option<(Option<Arc<RowSet>>, Arc<RowSet>)>,
+    pub before: Option<BeforeImages>,
     pub transactions: Option<Vec<u8>>,
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::record::RowChange;
 use crate::base::ids::Lsn;
 use crate::collation::has_only_bytes_up_to;
+use crate::store::before_images::Replaced;
 use crate::store::record::{Record, Schema, Write};
 use crate::store::{Store, Table};
 use crate::values::{Value, Values};
@@ -34,12 +35,12 @@ fn append_derived(schema: &Schema, number: usize, value: Value, out: &mut Vec<u8
 
 impl Target {
     /// Returns the store's records for a change, or `None` if Python must apply it or report its error.
-    pub(super) fn encode(&self, change: &RowChange, commit_rows: usize) -> Option<Vec<Write>> {
+    pub(super) fn encode(&self, change: &RowChange, commit_rows: usize) -> Option<(Vec<Write>, Replaced)> {
         if commit_rows > self.max_rows || change.upserts.count_bytes() > self.max_bytes {
             return None;
         }
         let schema = self.table.schema();
-        let mut writes = Vec::with_capacity(change.deletes.len() + change.upserts.len());
+        let mut writes: Vec<Write> = Vec::with_capacity(change.deletes.len() + change.upserts.len());
         let mut derived = Vec::new();
         let mut encoded = Vec::with_capacity(512);
         for key in change.deletes.iter() {
@@ -66,10 +67,15 @@ impl Target {
             let key_bytes = schema.encode(&values, self.table.definition.shape(), &mut encoded).ok()?;
             writes.push((encoded[..key_bytes].into(), encoded[key_bytes..].into()));
         }
-        Some(writes)
+        let replaced = change
+            .before
+            .as_ref()
+            .filter(|_| self.table.needs_before_images())
+            .map(|before| self.table.list_replaced(writes.iter().map(|(key, record)| (&**key, &**record)), before));
+        Some((writes, replaced.unwrap_or_default()))
     }
 
-    pub(super) fn apply(&self, writes: Vec<Write>, lsn: Lsn, horizon_lsn: Lsn) {
-        self.store.apply(&self.table, writes, lsn, horizon_lsn);
+    pub(super) fn apply(&self, (writes, replaced): (Vec<Write>, Replaced), lsn: Lsn, horizon_lsn: Lsn) {
+        self.store.apply(&self.table, writes, replaced, lsn, horizon_lsn);
     }
 }

@@ -13,7 +13,7 @@ use super::collation::parse_kind;
 use super::convert::{duplicate_descriptor, to_tuple};
 use super::counters::Counters;
 use super::statement::{convert_record, convert_totals};
-use super::store::Table;
+use super::table::Table;
 use super::transaction::Transaction;
 use super::write_set::encode_key;
 use crate::base::ids::{Lsn, OwnerId, SessionId, TableId};

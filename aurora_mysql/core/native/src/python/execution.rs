@@ -16,7 +16,7 @@ use super::plan::Program;
 use super::quarantine::make_panic_error;
 use super::result::PacketEncoder;
 use super::routine::{Links, Options};
-use super::store::Table;
+use super::table::Table;
 use super::transaction::Transaction;
 use super::write_set::encode_key;
 use crate::base::ids::Lsn;

@@ -2,7 +2,7 @@
 
 use pyo3::prelude::*;
 
-use super::store::Table;
+use super::table::Table;
 use crate::store::index_check;
 
 #[pyclass]

@@ -10,7 +10,7 @@ use pyo3::types::PyBytes;
 
 use super::core::Core;
 use super::rows::{Rows, run_sized};
-use super::store::Table;
+use super::table::Table;
 use crate::base::ids::{Lsn, TableId};
 use crate::install::batch::{Batch, Installed};
 use crate::install::{Content, Options, Record, RowChange, Target};

@@ -33,6 +33,7 @@ mod shared_runs;
 mod statement;
 mod store;
 mod stream;
+mod table;
 mod text_rows;
 mod tls;
 mod transaction;
@@ -112,8 +113,9 @@ mod _native {
         session_values::SessionValues,
         shared_runs::RunFile,
         statement::{PreparedText, Statement, StatementCache},
-        store::{Filler, PageCache, Records, SavedTable, Store, Table},
+        store::{PageCache, SavedTable, Store},
         stream::{LagMeter, LagSummary, RedoReceiver, RedoSender},
+        table::{Filler, Records, Table},
         text_rows::TextRows,
         tls::{DetachedSocket, MachineTls, TlsConfig, TlsError, TlsSession},
         transaction::Transaction,

@@ -110,6 +110,11 @@ impl Tree {
         self.runs.iter().map(|run| run.effect.added_keys).sum::<i64>().max(0) as usize
     }
 
+    /// Returns true if all files are on this instance's disk.
+    pub fn is_local(&self) -> bool {
+        self.runs.iter().flat_map(|run| &run.files).all(|file| file.is_local())
+    }
+
     /// Returns the value that a read at `lsn` sees.
     #[inline]
     pub fn get(&self, key: &[u8], lsn: Lsn) -> Result<Option<Found>> {
@@ -171,7 +176,7 @@ impl Tree {
 
     /// Looks keys up with several requests at a time, unless all files are on the local disk.
     pub fn fetch_in_parallel<T: Sync>(&self, items: &[T], get_key: fn(&T) -> &[u8]) -> Result<()> {
-        if self.runs.iter().flat_map(|run| &run.files).all(|file| file.is_local()) {
+        if self.is_local() {
             return Ok(());
         }
         let look_up = |part: &[T]| part.iter().try_for_each(|item| self.get(get_key(item), NEWEST).map(drop));

@@ -115,7 +115,7 @@ pub struct Definition {
     pub history: History,
     mappings: Vec<Mapping>,
     codecs: Vec<Option<EntryCodec>>,
-    can_compute_keys: bool,
+    pub(super) can_compute_keys: bool,
 }
 
 impl Definition {

@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Instant;
 
+use super::before_images::{Replaced, Stored};
 use super::entry_buffer::EntryBuffer;
-use super::memtable::{Memtable, OldVersions};
+use super::memtable::{Memtable, OldVersions, Version};
 use super::record::Record;
 use super::table::ROWS_PER_LOCK;
 use super::trees::{Trees, choose_filter_kind};
@@ -15,6 +16,7 @@ use crate::base::ids::Lsn;
 use crate::runs::tree::{Effect, Run};
 use crate::runs::writer::{Options, RunWriter};
 use crate::runs::{NEWEST, OLDEST};
+use crate::values::inline_key::InlineKey;
 
 /// Old snapshots read a table in DuckDB once its runs keep this much for them, or 1/N of the room that the file has left.
 const MAX_OLD_BYTES: u64 = 1 << 30;
@@ -47,15 +49,35 @@ impl Store {
     }
 
     /// Writes records of the commit `lsn` past the memtable. No read may be at that LSN or a later one meanwhile.
-    pub fn ingest(&self, table: &Arc<Table>, records: &mut EntryBuffer, lsn: Lsn, horizon_lsn: Lsn) -> Result<()> {
+    pub fn ingest(
+        &self,
+        table: &Arc<Table>,
+        records: &mut EntryBuffer,
+        mut replaced: Replaced,
+        lsn: Lsn,
+        horizon_lsn: Lsn,
+    ) -> Result<()> {
         let records = records.sort();
+        if !table.data.memtable.read().unwrap().precedes(lsn) {
+            replaced.clear();
+        }
+        // A later change of a key may have replaced the row of an earlier one.
+        for (key, _) in records.list_keys().zip(records.list_keys().skip(1)).filter(|(key, next)| key == next) {
+            replaced.remove(key);
+        }
         self.flush_and_merge(std::slice::from_ref(table), || {
             let changes = records.list_pairs().map(|(key, record)| Change { key, lsn, record: Record(record) });
             let changes: Vec<_> = changes.inspect(|change| table.note_record(change.record)).collect();
             let _writing = self.write_lock.lock();
             self.flush_table(table, horizon_lsn, NEWEST)?;
             if table.is_current() && !changes.is_empty() {
-                self.write_changes(table, changes, horizon_lsn, self.file.has_free_cache())?;
+                self.write_changes(
+                    table,
+                    changes,
+                    std::mem::take(&mut replaced),
+                    horizon_lsn,
+                    self.file.has_free_cache(),
+                )?;
                 table.data.trees.wait_for_earlier_readers();
                 table.data.memtable.write().unwrap().count = None;
             }
@@ -74,6 +96,7 @@ impl Store {
             table.data.trees.change(|trees| *trees = Trees::default());
             return Ok(self.change_memtable(&table, |memtable| *memtable = Memtable::new(Vec::new())));
         }
+        table.note_placement();
         let is_used = |id: &_| table.definition.list_index_ids().any(|used| used == *id);
         if !table.data.trees.get().0.keys().all(is_used) {
             table.data.trees.change(|trees| trees.0.retain(|id, _| is_used(id)));
@@ -93,9 +116,9 @@ impl Store {
             self.count_rows(&table)?;
         }
         let changes = versions.iter().map(|(key, it)| Change { key, lsn: it.lsn, record: Record(&it.record) });
-        self.write_changes(&table, changes.collect(), horizon_lsn, true)?;
+        let (replaced, mut freed_bytes) = self.take_replaced(&table, &versions);
+        self.write_changes(&table, changes.collect(), replaced, horizon_lsn, true)?;
         table.data.trees.wait_for_earlier_readers();
-        let mut freed_bytes = 0;
         while !versions.is_empty() {
             // The records are freed outside the lock, which gives waiting statements time to take it.
             let part = versions.split_off(versions.len().saturating_sub(ROWS_PER_LOCK));
@@ -106,8 +129,26 @@ impl Store {
         Ok(freed_bytes)
     }
 
+    /// Removes the before-images of the versions' keys from the memtable. Returns them, and the freed memory.
+    fn take_replaced(&self, table: &Table, versions: &[(InlineKey, Version)]) -> (Replaced, usize) {
+        let (mut replaced, mut freed_bytes) = (Replaced::new(), 0);
+        for part in versions.chunks(ROWS_PER_LOCK).take_while(|_| table.data.memtable.read().unwrap().has_replaced()) {
+            freed_bytes += self.change_memtable(table, |memtable| {
+                replaced.extend(part.iter().filter_map(|(key, _)| memtable.take_replaced(key)));
+            });
+        }
+        (replaced, freed_bytes)
+    }
+
     /// Writes changes that are ordered by key and then by LSN.
-    fn write_changes(&self, table: &Table, mut changes: Vec<Change>, horizon_lsn: Lsn, is_hot: bool) -> Result<()> {
+    fn write_changes(
+        &self,
+        table: &Table,
+        mut changes: Vec<Change>,
+        replaced: Replaced,
+        horizon_lsn: Lsn,
+        is_hot: bool,
+    ) -> Result<()> {
         let max_old_bytes = MAX_OLD_BYTES.min(self.file.measure_room_bytes() / OLD_ROOM_DIVISOR);
         let seen_lsn = prepare_snapshots(table, &changes, horizon_lsn, max_old_bytes);
         changes.iter_mut().filter(|change| change.lsn <= seen_lsn).for_each(|change| change.lsn = OLDEST);
@@ -116,13 +157,13 @@ impl Store {
         changes.dedup_by(|next, one| (next.lsn, next.key) == (one.lsn, one.key));
         let mut rest = &changes[..];
         while !rest.is_empty() {
-            rest = &rest[self.add_runs(table, rest, is_hot)?..];
+            rest = &rest[self.add_runs(table, rest, &replaced, is_hot)?..];
         }
         Ok(())
     }
 
     /// Adds a run to each tree that the first changes affect, and returns their number.
-    fn add_runs(&self, table: &Table, changes: &[Change], is_hot: bool) -> Result<usize> {
+    fn add_runs(&self, table: &Table, changes: &[Change], replaced: &Replaced, is_hot: bool) -> Result<usize> {
         let has_lsns = changes.iter().any(|change| change.lsn != changes[0].lsn);
         let (stored, is_loading) = (table.data.trees.copy_tree(0), table.data.is_loading.load(SeqCst));
         let open = |id| {
@@ -138,12 +179,14 @@ impl Store {
             }
             if count >= fetched {
                 fetched = changes.len().min(count + FETCHED_CHANGES);
+                let keys = changes[count..fetched].iter().map(|change| change.key);
+                let unknown = Vec::from_iter(keys.filter(|&key| !replaced.contains_key(key)));
                 // The lookups below meet any error again.
-                drop(stored.fetch_in_parallel(&changes[count..fetched], |change| change.key));
+                drop(stored.fetch_in_parallel(&unknown, |key| key));
             }
             count += versions.len();
-            let found = stored.get(versions[0].key, NEWEST)?;
-            let first = found.as_ref().map_or(Record::TOMBSTONE, |found| Record(found.get_value()));
+            let found = Stored::find(&stored, versions[0].key, replaced)?;
+            let first = found.get_record();
             effect.added_keys += i64::from(first.is_deleted()) - i64::from(versions[0].record.is_deleted());
             for (at, &Change { key, lsn, record: new }) in versions.iter().enumerate() {
                 let old = versions.get(at + 1).map_or(first, |earlier| earlier.record);

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
+use super::before_images::{self, Replaced};
 use super::definition::IndexId;
 use super::record::{Bytes, Record, join_entry};
 use super::row_count::RowCount;
@@ -11,7 +12,7 @@ use crate::base::ids::Lsn;
 use crate::values::inline_key::{INLINE_BYTES, InlineKey};
 
 /// The approximate cost of a map entry and its allocations.
-const ENTRY_BYTES: usize = 96;
+pub(super) const ENTRY_BYTES: usize = 96;
 
 #[derive(Clone)]
 pub struct Version {
@@ -50,6 +51,10 @@ pub struct Memtable {
     pub old_versions: OldVersions,
     /// Set once a search has needed the number of rows.
     pub count: Option<RowCount>,
+    /// The runs may have got rows of the commits up to this one from a load or a save. It is unknown during a load.
+    pub copied_lsn: Option<Lsn>,
+    /// What the runs have for some keys of `rows`.
+    replaced: Replaced,
 }
 
 impl Memtable {
@@ -98,6 +103,32 @@ impl Memtable {
             self.horizon_lsn = self.horizon_lsn.max(horizon_lsn);
             self.size_bytes -= release(&mut self.indexes, &self.shapes, key, versions.drain(..obsolete));
         }
+    }
+
+    /// Returns true if the table has every commit before `lsn`, and no row of this one or a later one.
+    pub fn precedes(&self, lsn: Lsn) -> bool {
+        self.copied_lsn.is_some_and(|copied_lsn| copied_lsn < lsn)
+    }
+
+    /// Keeps the records that the commit `lsn` replaces in the runs. This precedes the insertion of its versions.
+    pub fn add_replaced(&mut self, replaced: Replaced, lsn: Lsn) {
+        for (key, record) in replaced {
+            if self.precedes(lsn) && !self.rows.contains_key(&key) {
+                self.size_bytes += before_images::estimate_bytes(&key, &record);
+                self.replaced.insert(key, record);
+            }
+        }
+    }
+
+    pub fn has_replaced(&self) -> bool {
+        !self.replaced.is_empty()
+    }
+
+    /// Removes what the runs have for a key, because a flush is about to change that.
+    pub fn take_replaced(&mut self, key: &InlineKey) -> Option<(InlineKey, Bytes)> {
+        self.replaced
+            .remove_entry(key)
+            .inspect(|(key, record)| self.size_bytes -= before_images::estimate_bytes(key, record))
     }
 
     /// Drops a version that the file now has, and all older ones.

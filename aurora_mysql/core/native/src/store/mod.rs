@@ -6,6 +6,7 @@
 //!
 //! Only a save makes the file's state durable (`save.rs`). The next process continues from the last one.
 
+pub mod before_images;
 pub mod definition;
 pub mod entry_buffer;
 mod entry_codec;
@@ -42,6 +43,7 @@ use crate::base::ids::Lsn;
 use crate::runs::cipher::Secret;
 use crate::runs::disk::Disk;
 use crate::runs::local_file::LocalFile;
+use before_images::Replaced;
 use definition::{Definition, History};
 use memtable::{Memtable, Version};
 use merge::RunningMerge;
@@ -134,9 +136,10 @@ impl Store {
     }
 
     /// Adds rows of the commit `lsn` without any I/O. No open snapshot is older than `horizon_lsn`.
-    pub fn apply(&self, table: &Table, writes: Vec<Write>, lsn: Lsn, horizon_lsn: Lsn) {
+    pub fn apply(&self, table: &Table, writes: Vec<Write>, replaced: Replaced, lsn: Lsn, horizon_lsn: Lsn) {
         self.change_memtable(table, |memtable| {
             if table.is_current() {
+                memtable.add_replaced(replaced, lsn);
                 for (key, record) in writes {
                     table.note_record(Record(&record));
                     memtable.insert(&key, Version { lsn, record }, horizon_lsn);

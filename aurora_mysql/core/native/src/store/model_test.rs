@@ -6,11 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 
+use super::before_images::Replaced;
 use super::definition::Origin;
 use super::entry_buffer::EntryBuffer;
 use super::index_check::IndexCheck;
 use super::load::Filler;
-use super::record::{IndexPart, Record, Schema, Write};
+use super::record::{Bytes, IndexPart, Record, Schema, Write};
 use super::scan::{KeyRange, Scan};
 use super::{Store, Table};
 use crate::base::error::Result;
@@ -23,6 +24,7 @@ use crate::runs::objects::Objects;
 use crate::runs::page_waits::run_in_background;
 use crate::runs::simulated_disk::Simulated;
 use crate::runs::simulated_objects::SimulatedObjects;
+use crate::values::rows::RowSetBuilder;
 use crate::values::{Kind, Value, Values, key};
 
 const KEYS: usize = 600;
@@ -80,7 +82,7 @@ impl Process {
         Ok(Self { store, table, saved: vec![model.clone()], model, snapshots: Vec::new(), filler: None })
     }
 
-    fn get_horizon_lsn(&self) -> Lsn {
+    pub(super) fn get_horizon_lsn(&self) -> Lsn {
         Lsn(self.snapshots.first().unwrap_or(&self.model).lsn)
     }
 
@@ -93,7 +95,16 @@ impl Process {
 
     /// Changes scattered rows, a few hot ones, or a range, which leaves some files of the other runs as they are.
     pub(super) fn commit(&mut self, random: &mut Random) -> Result<()> {
-        let (horizon_lsn, mut writes) = (self.get_horizon_lsn(), Vec::new());
+        self.commit_rows(random, true)
+    }
+
+    /// Changes no key twice, like a commit in the redo.
+    pub(super) fn commit_net_change(&mut self, random: &mut Random) -> Result<()> {
+        self.commit_rows(random, false)
+    }
+
+    fn commit_rows(&mut self, random: &mut Random, repeats_keys: bool) -> Result<()> {
+        let (horizon_lsn, mut writes) = (self.get_horizon_lsn(), Vec::<(Write, _)>::new());
         let (first, width) = [(0, KEYS), (300, 3), (random.below(KEYS - 60), 60)][random.below(3)];
         let deleted_share = [1, 1, 1, 5][random.below(4)];
         self.model.lsn += 1;
@@ -101,23 +112,47 @@ impl Process {
             let (id, numbers) =
                 ((first + random.below(width)) as i128, vec![random.below(NUMBERS) as i128; self.model.numbers]);
             let (key, record) = self.encode(id, &numbers)?;
-            if random.below(5) < deleted_share {
-                self.model.rows.remove(&id);
-                writes.push((key, Record::TOMBSTONE.0.into()));
-            } else {
-                self.model.rows.insert(id, numbers);
-                writes.push((key, record));
+            if !repeats_keys && writes.iter().any(|((earlier, _), _)| *earlier == key) {
+                continue;
             }
+            let (record, old) = if random.below(5) < deleted_share {
+                (Record::TOMBSTONE.0.into(), self.model.rows.remove(&id))
+            } else {
+                (record, self.model.rows.insert(id, numbers))
+            };
+            writes.push(((key, record), old.map(|numbers| self.encode(id, &numbers)).transpose()?.map(|old| old.1)));
         }
+        let lsn = Lsn(self.model.lsn);
+        self.store.advance(lsn.0, 0);
         if random.below(4) > 0 {
-            self.store.apply(&self.table, writes, Lsn(self.model.lsn), horizon_lsn);
+            let replaced = self.list_replaced(&writes);
+            self.store.apply(&self.table, writes.into_iter().map(|it| it.0).collect(), replaced, lsn, horizon_lsn);
             return Ok(());
         }
         writes.chunks(40).try_for_each(|part| {
             let mut records = EntryBuffer::default();
-            part.iter().for_each(|(key, record)| records.push_pair(key, record));
-            self.store.ingest(&self.table, &mut records, Lsn(self.model.lsn), horizon_lsn)
+            part.iter().for_each(|((key, record), _)| records.push_pair(key, record));
+            self.store.ingest(&self.table, &mut records, self.list_replaced(part), lsn, horizon_lsn)
         })
+    }
+
+    /// Passes the records that `writes` replace through the form that they have in the redo.
+    fn list_replaced(&self, writes: &[(Write, Option<Bytes>)]) -> Replaced {
+        let (mut old_values, mut deleted) = (RowSetBuilder::default(), RowSetBuilder::default());
+        for ((_, new), old) in writes {
+            match old.as_ref().and_then(|old| Record(old).row()) {
+                row if Record(new).is_deleted() => deleted.push(row),
+                None => old_values.push(None),
+                Some(row) => {
+                    for (position, value) in (0..).zip(Values(row)).skip(2) {
+                        [Value::Int(position), value].into_iter().for_each(|it| it.write(&mut old_values.data));
+                    }
+                    old_values.end_row();
+                }
+            }
+        }
+        let before = (Some(old_values.finish().into()), deleted.finish().into());
+        self.table.list_replaced(writes.iter().map(|((key, new), _)| (&**key, &**new)), &before)
     }
 
     pub(super) fn change(&mut self, random: &mut Random) -> Result<()> {
@@ -306,7 +341,7 @@ fn every_snapshot_sees_its_rows_and_merges_free_the_rest() {
         }
         let delete = |(id, numbers): (_, Vec<_>)| (process.encode(id, &numbers).unwrap().0, Record::TOMBSTONE.0.into());
         let writes = process.model.rows.clone().into_iter().map(delete).collect();
-        process.store.apply(&process.table, writes, Lsn(process.model.lsn + 1), NEWEST);
+        process.store.apply(&process.table, writes, Replaced::new(), Lsn(process.model.lsn + 1), NEWEST);
         (process.model.lsn, process.model.rows, process.snapshots) = (process.model.lsn + 1, [].into(), Vec::new());
         while !process.table.is_built(1) {
             process.build().unwrap();
@@ -336,7 +371,7 @@ fn a_flush_with_an_outdated_horizon_keeps_the_versions_of_open_snapshots() {
     let mut process = Process::open(&Simulated::new(Vec::new(), usize::MAX), &[]).unwrap();
     for lsn in 1..=4 {
         let write = process.encode(0, &[lsn.into()]).unwrap();
-        process.store.apply(&process.table, vec![write], Lsn(lsn), Lsn(lsn.min(3) - 1));
+        process.store.apply(&process.table, vec![write], Replaced::new(), Lsn(lsn), Lsn(lsn.min(3) - 1));
     }
     process.store.flush(Lsn(0), true).unwrap();
     process.model = Model { lsn: 2, numbers: 1, rows: [(0, vec![2])].into() };

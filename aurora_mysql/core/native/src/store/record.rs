@@ -2,7 +2,7 @@
 //!
 //! In the memtable, those keys let a scan recognize outdated index entries by comparing bytes. A record in the file has
 //! them only if they can't be computed cheaply from its row. A commit need not read the old row in either case, because the
-//! flush finds the outdated entries from the record that it replaces.
+//! flush finds the outdated entries from the record that it replaces (see also `before_images.rs`).
 //!
 //! Layout: flags, the shape (see `definition.rs`), the number of index keys, each key after its 16-bit length, and the encoded row.
 //! For an inverted index, `KEY_LIST` and a 32-bit length take the place of that length, and such keys follow in order.
@@ -33,6 +33,10 @@ pub struct Record<'a>(pub &'a [u8]);
 
 impl<'a> Record<'a> {
     pub const TOMBSTONE: Record<'static> = Record(&[DELETED, 0, 0]);
+
+    pub fn without_keys(shape: u8, row: &[u8]) -> Bytes {
+        [0, shape, 0].iter().chain(row).copied().collect()
+    }
 
     pub fn is_deleted(self) -> bool {
         self.0[0] & DELETED != 0

@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, Once, Weak};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::before_images::Replaced;
 use super::definition::{Definition, History, IndexId};
 use super::record::Schema;
 use super::trees::Trees;
@@ -84,6 +85,7 @@ pub struct SavedTable {
     history: History,
     trees: Trees,
     recent: Tree,
+    position: Position,
     pub note: Vec<u8>,
 }
 
@@ -217,7 +219,7 @@ impl Store {
             for (index, effect, files) in runs {
                 trees.get_mut(index).runs.push(open_run(files, effect, false)?);
             }
-            tables.push(SavedTable { id, history, trees, recent: recent.clone(), note });
+            tables.push(SavedTable { id, history, trees, recent: recent.clone(), position, note });
         }
         Ok(OpenedManifest { volume, position, tables, cached, files: kept })
     }
@@ -237,8 +239,10 @@ impl Store {
         let runs = saved.trees.0.values().flat_map(|tree| &tree.runs);
         table.raise_min_lsn(runs.map(|run| run.find_last_lsn()).max().unwrap_or_default());
         table.data.trees.change(|trees| trees.clone_from(&saved.trees));
+        table.data.memtable.write().unwrap().copied_lsn = Some(Lsn(saved.position.lsn));
+        table.note_placement();
         let table = self.register(table);
-        self.apply(&table, writes, Lsn(0), Lsn(0));
+        self.apply(&table, writes, Replaced::new(), Lsn(0), Lsn(0));
         self.request_merge(&table);
         Ok(table)
     }

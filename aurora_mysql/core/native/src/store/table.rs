@@ -29,6 +29,8 @@ pub struct TableData {
     pub is_loading: AtomicBool,
     pub is_dropped: AtomicBool,
     has_oversized_rows: AtomicBool,
+    /// The primary tree had a file that is not on the disk, when the table was opened or last flushed.
+    pub has_remote_rows: AtomicBool,
 }
 
 /// One definition of a table. It can't be read once a later one has replaced it.
@@ -46,7 +48,9 @@ impl Table {
         let memtable = RwLock::new(Memtable::new(definition.history.list_index_ids()));
         let (trees, written_at, is_dropped) = (CurrentTrees::default(), Instant::now().into(), false.into());
         let (is_loading, has_oversized_rows) = (is_loading.into(), definition.history.has_oversized_rows.into());
-        let data = TableData { id, memtable, trees, written_at, is_loading, is_dropped, has_oversized_rows };
+        let has_remote_rows = false.into();
+        let data =
+            TableData { id, memtable, trees, written_at, is_loading, is_dropped, has_oversized_rows, has_remote_rows };
         Self::over(Arc::new(data), definition)
     }
 
@@ -97,9 +101,10 @@ impl Table {
         !self.is_replaced.load(SeqCst) && !self.data.is_dropped.load(SeqCst)
     }
 
-    /// Makes the table readable by snapshots at or after `min_lsn`.
+    /// Makes the table readable by snapshots at or after `min_lsn`. Its loaded or saved rows have no later commit.
     pub fn finish_load(&self, min_lsn: Lsn) {
         self.raise_min_lsn(min_lsn);
+        self.data.memtable.write().unwrap().copied_lsn.get_or_insert(min_lsn);
         self.data.is_loading.store(false, SeqCst);
     }
 

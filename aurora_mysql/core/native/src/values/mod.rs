@@ -161,6 +161,16 @@ pub fn encode_values(values: &[Value]) -> Vec<u8> {
     row
 }
 
+/// Returns the row that `row` has replaced, or `None` if the pairs of positions and `old_values` are malformed.
+pub fn restore_row(row: &[u8], old_values: &[u8]) -> Option<Vec<u8>> {
+    let (mut values, mut pairs) = (Values(row).collect::<Vec<_>>(), Values(old_values));
+    while let Some(position) = pairs.next() {
+        let Value::Int(position) = position else { return None };
+        *values.get_mut(usize::try_from(position).ok()?)? = pairs.next()?;
+    }
+    Some(encode_values(&values))
+}
+
 /// Iterates over the values of an encoded row.
 pub struct Values<'a>(pub &'a [u8]);
 

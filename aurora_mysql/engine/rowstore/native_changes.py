@@ -1,0 +1,48 @@
+"""Passes the changes of the redo to a table of the native store."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from aurora_mysql.core._native import Records, Table
+from aurora_mysql.engine.rowstore.layout import Batch, StoreLayout
+from aurora_mysql.redo.column_rows import ColumnRows
+from aurora_mysql.redo.record import Row, RowsBefore, TableChange
+from aurora_mysql.redo.spilled_changes import load_change
+from aurora_mysql.util.lsn import Lsn
+
+
+def split_changes(changes: list[TableChange], rows: int) -> Iterator[TableChange]:
+    """Yield parts with up to `rows` upserts and as many deletes."""
+    for change in map(load_change, changes):
+        for start in range(0, max(len(change.upserts), len(change.deletes)), rows):
+            part, before = slice(start, start + rows), change.before
+            if before is not None:
+                before = RowsBefore(None if before.upserts is None else before.upserts[part], before.deletes[part])
+            yield TableChange(change.table_id, change.upserts[part], change.deletes[part], before)
+
+
+def apply_change(native: Table, layout: StoreLayout, lsn: Lsn, change: TableChange, horizon_lsn: Lsn) -> None:
+    """Add a change to the memtable."""
+    deleted, rows, batches = _convert_rows(layout, change)
+    native.apply(deleted, rows, lsn, horizon_lsn, batches, _convert_before(native, change))
+
+
+def collect_change(native: Table, layout: StoreLayout, records: Records, change: TableChange) -> None:
+    """Add a change to the records of a large commit."""
+    native.collect(records, *_convert_rows(layout, change), _convert_before(native, change))
+
+
+def _convert_rows(layout: StoreLayout, change: TableChange) -> tuple[Iterable[Row], Iterable[Row], list[Batch]]:
+    """Return the deleted keys in the store's layout, and the new rows either as such or as batches."""
+    deleted, rows = change.deletes and layout.normalized_keys.select(change.deletes), change.upserts
+    if type(rows) is ColumnRows:
+        return deleted, (), layout.convert(rows.table.to_batches())
+    return deleted, layout.derived_values.extend(rows), []
+
+
+def _convert_before(
+    native: Table, change: TableChange
+) -> tuple[Iterable[Row | None] | None, Iterable[Row | None]] | None:
+    before = change.before
+    return (before.upserts, before.deletes) if before is not None and native.needs_before_images else None
