@@ -251,7 +251,7 @@ class Installer:
     def visible_lsn(self) -> Lsn: ...
     def install(self, lsn: Lsn, epoch: int, content: object) -> Lsn:
         """Queue a durable payload, or an object for :meth:`take_waiting`. Return the visible LSN."""
-    def add_target(self, id: int, table: Table, max_rows: int, max_bytes: int) -> None:
+    def add_target(self, id: int, table: Table, max_rows: int, max_bytes: int, has_exact_images: bool) -> None:
         """Let the core write a table's later commits to `table`. The installer must be paused and collected."""
     def remove_target(self, id: int) -> None: ...
     def set_backlogged(self, is_backlogged: bool) -> None:

@@ -247,6 +247,8 @@ class InstanceRequests:
         if instance.receiver is None or not instance.receiver.has_proof:
             raise ControlError(f"{instance.spec.id} has not proved its history yet")
         kept_lsn = await instance.checkpointer.take(needs_proof=needs_proof)
+        if instance.phase == "stopping":  # the engine may be closed by now
+            raise ControlError(f"{instance.spec.id} is stopping")
         return {"kept_lsn": kept_lsn, "data_bytes": await instance.data_bytes()}
 
     async def _collect(self, below_lsn: Lsn, data_bytes: int) -> bool:

@@ -243,6 +243,16 @@ class StoreLayout:
         return sum([len(row[at] or "") for row in rows for at in self._text_positions]) > _MAX_QUICK_TEXT_CHARS
 
     @cached_property
+    def has_exact_images(self) -> bool:
+        """False if the redo's before-images may differ from the stored rows, in a column that could get an index.
+
+        A write computes the old values of VIRTUAL columns without an index again, with its own session's settings.
+        """
+        indexed = {name.lower() for index in self.table.indexes for name in index.columns}
+        virtual = (one for one in self.table.columns if one.generated is not None and not one.generated_stored)
+        return all(column.name.lower() in indexed for column in virtual)
+
+    @cached_property
     def derived_values(self) -> Projection:
         prefixes = [length for _, length in self._derived]
         return project_normalized(self.table, [at for at, _ in self._derived], prefixes=prefixes)

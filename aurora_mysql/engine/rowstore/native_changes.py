@@ -25,12 +25,12 @@ def split_changes(changes: list[TableChange], rows: int) -> Iterator[TableChange
 def apply_change(native: Table, layout: StoreLayout, lsn: Lsn, change: TableChange, horizon_lsn: Lsn) -> None:
     """Add a change to the memtable."""
     deleted, rows, batches = _convert_rows(layout, change)
-    native.apply(deleted, rows, lsn, horizon_lsn, batches, _convert_before(native, change))
+    native.apply(deleted, rows, lsn, horizon_lsn, batches, _convert_before(native, layout, change))
 
 
 def collect_change(native: Table, layout: StoreLayout, records: Records, change: TableChange) -> None:
     """Add a change to the records of a large commit."""
-    native.collect(records, *_convert_rows(layout, change), _convert_before(native, change))
+    native.collect(records, *_convert_rows(layout, change), _convert_before(native, layout, change))
 
 
 def _convert_rows(layout: StoreLayout, change: TableChange) -> tuple[Iterable[Row], Iterable[Row], list[Batch]]:
@@ -42,7 +42,7 @@ def _convert_rows(layout: StoreLayout, change: TableChange) -> tuple[Iterable[Ro
 
 
 def _convert_before(
-    native: Table, change: TableChange
+    native: Table, layout: StoreLayout, change: TableChange
 ) -> tuple[Iterable[Row | None] | None, Iterable[Row | None]] | None:
-    before = change.before
-    return (before.upserts, before.deletes) if before is not None and native.needs_before_images else None
+    before = change.before if native.needs_before_images and layout.has_exact_images else None
+    return None if before is None else (before.upserts, before.deletes)

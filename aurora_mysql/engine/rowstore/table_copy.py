@@ -125,7 +125,7 @@ class TableCopy:
     def make_target(self, installer: Installer, table_id: int) -> None:
         """Let the core apply the changes that :meth:`add_change` would not queue."""
         layout = self.layout
-        installer.add_target(table_id, self.native, MAX_INLINE_ROWS, layout.max_quick_bytes)
+        installer.add_target(table_id, self.native, MAX_INLINE_ROWS, layout.max_quick_bytes, layout.has_exact_images)
 
     def _is_quick(self, change: TableChange) -> bool:
         return not is_spilled(change) and not self.layout.has_much_text(change.upserts)

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from aurora_mysql.engine.rowstore import table_copy
+from aurora_mysql.engine.rowstore import store_file, table_copy
 from aurora_mysql.engine.rowstore.shared_files import SharedFiles
 from aurora_mysql.engine.rowstore.store_file import NEWEST
 from tests.support.sharing_world import small_limits, with_world  # noqa: F401
@@ -94,5 +94,30 @@ def test_a_table_with_an_inverted_index_fetches_its_replaced_rows(tmp_path):
         await reader.warm()
         await assert_stored(reader)
         assert await reader.fetch("SELECT n FROM u WHERE MATCH (tag) AGAINST ('searched')") == [(707,)]
+
+    with_world(tmp_path, work)
+
+
+@pytest.mark.parametrize("is_native", [False, True])
+def test_a_table_with_an_unindexed_virtual_column_fetches_its_replaced_rows(tmp_path, monkeypatch, is_native):
+    """The before-image has the updating session's value, which would leave a wrong entry in a later index."""
+    monkeypatch.setattr(store_file, "_FLUSH_INTERVAL_S", 1e6)
+
+    async def work(world):
+        writer = await world.add("writer")
+        await writer.insert(0, 200)
+        await writer.run(
+            "SET time_zone = '+00:00'",
+            "CREATE TABLE u (id INT PRIMARY KEY, n INT, at TIMESTAMP, local DATETIME AS (at))",
+            "INSERT INTO u (id, n, at) SELECT id, 0, TIMESTAMP '2020-01-01 00:00:00' + INTERVAL id DAY FROM t",
+        )
+        await writer.settle()
+        await writer.checkpointer.take()
+        reader = await world.add("reader")
+        await reader.warm()
+        await writer.run("SET time_zone = '+05:00'", "UPDATE u SET n = 1 WHERE id = 7")
+        await (install_natively(reader) if is_native else reader.follow())
+        await reader.flush()
+        assert reader.file.fetches.blocks > 0 and reader.loads == []
 
     with_world(tmp_path, work)

@@ -17,6 +17,8 @@ pub struct Target {
     /// A worker thread applies a commit with more rows, or a change with more bytes.
     pub max_rows: usize,
     pub max_bytes: usize,
+    /// The redo's before-images have the values that the table stores.
+    pub has_exact_images: bool,
 }
 
 /// Appends the derived value `number` of a column's value. Returns `None` if only Python can compute it.
@@ -67,11 +69,9 @@ impl Target {
             let key_bytes = schema.encode(&values, self.table.definition.shape(), &mut encoded).ok()?;
             writes.push((encoded[..key_bytes].into(), encoded[key_bytes..].into()));
         }
-        let replaced = change
-            .before
-            .as_ref()
-            .filter(|_| self.table.needs_before_images())
-            .map(|before| self.table.list_replaced(writes.iter().map(|(key, record)| (&**key, &**record)), before));
+        let before = change.before.as_ref().filter(|_| self.has_exact_images && self.table.needs_before_images());
+        let pairs = writes.iter().map(|(key, record)| (&**key, &**record));
+        let replaced = before.map(|before| self.table.list_replaced(pairs, before));
         Some((writes, replaced.unwrap_or_default()))
     }
 

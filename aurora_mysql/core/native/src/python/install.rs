@@ -85,8 +85,9 @@ impl Installer {
         }])
     }
 
-    fn add_target(&self, id: TableId, table: &Table, max_rows: usize, max_bytes: usize) {
-        let target = Target { store: table.store.clone(), table: table.table.clone(), max_rows, max_bytes };
+    fn add_target(&self, id: TableId, table: &Table, max_rows: usize, max_bytes: usize, has_exact_images: bool) {
+        let (store, table) = (table.store.clone(), table.table.clone());
+        let target = Target { store, table, max_rows, max_bytes, has_exact_images };
         self.0.installer.set_target(id, Some(target));
     }
 
