@@ -296,7 +296,7 @@ def test_kill_ends_the_wait_for_a_large_commit(tmp_path, monkeypatch):
     async def work(w):
         stored, session = await load(w.engine), NoSession()
         stored.policy.is_permanent = True
-        monkeypatch.setattr(table_copy, "_apply_change", lambda *_: resume.wait(30))
+        monkeypatch.setattr(table_copy, "apply_change", lambda *_: resume.wait(30))
         await w.put(ITEMS, *items(range(10)))
         stored.release_waiters()
         waiting = asyncio.create_task(w.engine.row_store.load(stored, session))
