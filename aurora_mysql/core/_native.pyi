@@ -995,7 +995,10 @@ class Table:
 
     memtable_bytes: int
     has_unbuilt_indexes: bool
-    has_oversized_rows: bool
+    #: The table has had a row of over 1 MiB, which only a `RunView` returns.
+    has_long_rows: bool
+    #: Grows whenever the result of :meth:`sample_values` changes.
+    value_stats_version: int
     #: Some rows are not on the disk, so a flush would fetch those that a change without `before` replaces.
     needs_before_images: bool
 
@@ -1028,8 +1031,11 @@ class Table:
         indexes: Sequence[int | None],
         added: _Batch | None,
         lsn: Lsn,
+        is_fork: bool = False,
     ) -> Table:
         """Return the same rows under a new definition, which replaces this one from the commit `lsn` on.
+
+        With `is_fork`, this table stays, and the result is an independent one that needs `finish_load`.
 
         `columns` and `indexes` have the old position of each column and the old number of each secondary index, or None
         for a new one. `added` is one row with the values of the new columns. A new index needs a build.
@@ -1055,8 +1061,41 @@ class Table:
         """Fetch the shared blocks for the hot keys of another copy of the table. This blocks."""
     def prefetch(self, index: int, start: bytes) -> bytes | None:
         """Read some pages of an index into the cache. Return the next call's `start`, or None at the end."""
+    def sample_values(self) -> list[tuple[str, bool]]:
+        """Return for each column a text with its kinds of characters, and whether it has had an irregular date.
+
+        The kinds are lower-case letters, upper-case letters, control characters, and each character beyond ASCII.
+        """
     def finish_load(self, min_lsn: Lsn) -> None: ...
     def drop(self) -> None: ...
+
+@final
+class RunView:
+    """Keeps a table's rows as of an LSN while it or one of its scans exists. Reads block, and release the GIL."""
+
+    #: All files of the rows are on the disk.
+    is_local: bool
+
+    @staticmethod
+    def open(table: Table, lsn: Lsn) -> RunView | None:
+        """Return None if `lsn` is too old for the table."""
+    def scan(self, index: int, ranges: Sequence[tuple[_Row, _Row]]) -> ColumnScan:
+        """Prepare to read at least the rows that `Table.scan` would find, in the order of their primary keys."""
+
+@final
+class ColumnScan:
+    is_finished: bool
+
+    def take_part(self) -> ScanPart:
+        """Return the next keys. Different threads may read different parts."""
+
+@final
+class ScanPart:
+    is_finished: bool
+
+    def read_rows(self) -> Rows: ...
+    def read(self, columns: str) -> tuple[int, list[list[bytes]]]:
+        """Return a number of rows, and their Arrow buffers. `columns` lists positions and types as JSON."""
 
 @final
 class SavedTable:

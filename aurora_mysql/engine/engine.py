@@ -45,6 +45,7 @@ from aurora_mysql.engine.rows.temporary_tables import TemporaryRows
 from aurora_mysql.engine.rowstore import load_policy
 from aurora_mysql.engine.rowstore.catch_up import RedoSource
 from aurora_mysql.engine.rowstore.row_store import BULK_ROWS, RowStore
+from aurora_mysql.engine.rowstore.run_source import RunScans
 from aurora_mysql.engine.schema_changes import SchemaChanges
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.xa.registry import XaRegistry
@@ -163,6 +164,7 @@ class Engine:
             on_readable=self._publish_table,
             take_native_hits=self.native.core.take_hits,
         )
+        self.run_scans = RunScans(options.duckdb_threads)
         self.index_keeper = IndexKeeper(
             self._applier, self.apply_queue, self.row_store.get_coverage, options.memory_limit_bytes // 2
         )
@@ -519,4 +521,5 @@ class Engine:
         await self.apply_queue.close()
         await self.abandoned_queries.wait()
         self.executor.shutdown(wait=True, cancel_futures=True)
+        self.run_scans.close()
         self.column_store.close()

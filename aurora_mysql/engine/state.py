@@ -32,6 +32,7 @@ from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.case_stats import CaseStats
 from aurora_mysql.engine.rows.irregular_values import IrregularValues
 from aurora_mysql.engine.rowstore.row_store import RowStore
+from aurora_mysql.engine.rowstore.run_source import RunScans
 from aurora_mysql.util.lsn import Lsn
 from aurora_mysql.util.threads import ThreadPool
 
@@ -59,6 +60,7 @@ class EngineState(Protocol):
 
     collector: Collector
     row_store: RowStore
+    run_scans: RunScans
     read_views: ReadViews
     ingested_schema: IngestedSchemaChanges
     auto_increment: AutoIncrement

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import AsyncGenerator, Callable, Sequence
-from contextlib import aclosing
+from collections.abc import AsyncGenerator
+from contextlib import ExitStack, aclosing
 from functools import partial
 
 from aurora_mysql.catalog.duckdb_schema import quote
@@ -17,12 +17,15 @@ from aurora_mysql.core._native import FetchError, IndexCheck, StoreError
 from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.keys import Key
-from aurora_mysql.engine.rowstore.page_waits import convert_fetch_error, read_cached
+from aurora_mysql.engine.rowstore.key_ranges import FULL_SCAN
+from aurora_mysql.engine.rowstore.page_waits import convert_fetch_error
+from aurora_mysql.engine.rowstore.run_source import RunSource
 from aurora_mysql.engine.rowstore.table_rows import TableRows
 from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.time_slice import TimeSlice, wait_unless_killed
 from aurora_mysql.engine.transaction.queries import query_stream
 from aurora_mysql.engine.transaction.row_reads import get_from_duckdb
+from aurora_mysql.engine.transaction.run_reads import fetch_from_runs, read_on_worker, try_open_runs
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
 
@@ -42,7 +45,7 @@ async def find_mismatched_keys(engine: Engine, ctx: ClientSession, table: Table)
 
     Raises:
         MySQLError: as a SELECT would.
-        NotComparedError: writes have repeatedly ended the snapshot, or the table has too many deleted rows.
+        NotComparedError: writes have repeatedly ended the snapshot.
     """
     for attempt in range(1, _ATTEMPTS + 1):
         if (stored := await _find_readable(engine, ctx, table)) is None:
@@ -63,17 +66,16 @@ async def _find_readable(engine: EngineState, ctx: ClientSession, table: Table) 
     return stored if stored is not None and stored.readable is not None else None
 
 
-async def _read(tx: Transaction, stored: TableRows, read: Callable[[], Sequence[Row] | None]) -> Sequence[Row] | None:
-    """Return None only if the result is too large. Raises NotComparedError."""
-    while (rows := await read_cached(tx.engine.executor, read, tx.ctx)) is None and stored.readable is None:
-        if await _find_readable(tx.engine, tx.ctx, stored.keys.table) is not stored:
-            raise NotComparedError
-    if rows is None and stored.scan(0, (), tx.snapshot_lsn, 1) is None:
+async def _open_runs(tx: Transaction, table: Table, stack: ExitStack) -> RunSource:
+    """Return the table's runs in the read view. Raises NotComparedError."""
+    await _find_readable(tx.engine, tx.ctx, table)
+    if (source := try_open_runs(tx, table, tx.snapshot_lsn, stack)) is None:
         raise NotComparedError
-    return rows
+    return source
 
 
 async def _compare(tx: Transaction, stored: TableRows) -> list[Key]:
+    tx.requires_columnar_copy = True
     try:
         sums: Counter[int] = Counter()
         for sign, read in ((1, _read_duckdb), (-1, _read_row_store)):
@@ -87,20 +89,21 @@ async def _compare(tx: Transaction, stored: TableRows) -> list[Key]:
 
 
 async def _compare_groups(tx: Transaction, stored: TableRows, groups: set[int]) -> list[Key]:
-    mismatches, counts = list[Key](), Counter[int]()
+    table, mismatches, counts = stored.keys.table, list[Key](), Counter[int]()
     async with aclosing(_read_duckdb(tx, stored)) as rows:
         async for key, row in rows:
             if (group := hash(key) % _GROUPS) in groups and len(mismatches) < _MAX_REPORTED:
-                found = await _read(tx, stored, partial(stored.get, key, tx.snapshot_lsn))
-                counts[group] += len(found or ())
-                if found is not None and list(found) != [row]:
+                if (found := await fetch_from_runs(tx, table, table.key_columns, [key], tx.snapshot_lsn)) is None:
+                    raise NotComparedError
+                counts[group] += len(found)
+                if found != [row]:
                     mismatches.append(key)
     async for key, _ in _read_row_store(tx, stored):
         counts[hash(key) % _GROUPS] -= 1
     if with_extra_rows := {group for group in groups if counts[group] < 0}:
         async for key, _ in _read_row_store(tx, stored):
             is_suspect = hash(key) % _GROUPS in with_extra_rows and len(mismatches) < _MAX_REPORTED
-            if is_suspect and await get_from_duckdb(tx, stored.keys.table, key) is None:
+            if is_suspect and await get_from_duckdb(tx, table, key) is None:
                 mismatches.append(key)
     return mismatches
 
@@ -120,26 +123,16 @@ async def _read_duckdb(tx: Transaction, stored: TableRows) -> AsyncGenerator[tup
 
 
 async def _read_row_store(tx: Transaction, stored: TableRows) -> AsyncGenerator[tuple[Key, Row]]:
-    """Yield the table's rows, apart from those that are too large for the row store."""
-    last: Key = ()
-    time_slice, limit, skipped = TimeSlice(tx.ctx), _BATCH_ROWS, 0
-    while True:
-        scan = partial(stored.scan, 0, ((last, ()),), tx.snapshot_lsn, limit, offset=bool(last) + skipped)
-        if (rows := await _read(tx, stored, scan)) is not None:
-            if not rows:
-                return
-            for row in rows:
-                last = stored.keys.row_key(row)
-                yield last, row
-            limit, skipped = min(2 * limit, _BATCH_ROWS), 0
-        elif limit > 1:
-            limit //= 2
-        elif stored.copy is not None and stored.copy.native.has_oversized_rows and skipped <= 2 * stored.copy.rows:
-            skipped += 1
-        else:
-            raise NotComparedError
-        if time_slice.is_over():
-            await time_slice.yield_now()
+    """Yield the rows as they are stored. A scan through Arrow would hide a wrong scale or precision."""
+    time_slice, table = TimeSlice(tx.ctx), stored.keys.table
+    with ExitStack() as stack:
+        batches = (await _open_runs(tx, table, stack)).read_rows(FULL_SCAN)
+        while (rows := await read_on_worker(tx, partial(next, batches, None))) is not None:
+            for start in range(0, len(rows), _BATCH_ROWS):
+                for row in rows[start : start + _BATCH_ROWS]:
+                    yield stored.keys.row_key(row), row
+                if time_slice.is_over():
+                    await time_slice.yield_now()
 
 
 async def find_mismatched_indexes(engine: Engine, ctx: ClientSession, table: Table) -> list[str]:

@@ -38,6 +38,7 @@ FILES_FOR_PATH = {
     "own_rows": ("applications/views_beside_writes",),
     "reader": ("applications/shops",),
     "routing": ("applications/frameworks", "applications/wordpress"),
+    "runs": ("applications/shops", "types/date_limits"),
     "duckdb": (
         "applications/indexed_searches",
         "expressions/conversion",
@@ -117,7 +118,7 @@ def test_case_matches_mysql_on_each_path(cluster: Cluster, name: str, path: Path
         answers = golden.answers(way, path, [case.statement for case in cases])
         way.reconnect()
         way.run(f"DROP DATABASE {golden.database_name(path)}")
-    wrong = list_wrong_answers(cases, answers, in_duckdb=name == "duckdb")
+    wrong = list_wrong_answers(cases, answers, in_duckdb=name in ("duckdb", "runs"))
     assert not wrong, "\n".join(wrong)
 
 

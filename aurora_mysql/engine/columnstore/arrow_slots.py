@@ -9,6 +9,7 @@ from __future__ import annotations
 import duckdb
 import pyarrow as pa
 
+from aurora_mysql.engine.columnstore.scan_source import RowSource, register_source
 from aurora_mysql.engine.rows.large_overlay import SpooledBatches
 
 _MAX_SLOTS = 16
@@ -52,6 +53,12 @@ class ArrowSlots:
             return self._slots[number].name
         self._registered.add(name)
         self.cursor.register(name, table)
+        return name
+
+    def put_source(self, name: str, source: RowSource) -> str:
+        """Return a relation that has the rows of `source`, for as long as :meth:`put` would."""
+        self._registered.add(name)
+        register_source(self.cursor, name, source)
         return name
 
     def clear(self) -> None:

@@ -34,6 +34,18 @@ class SpillError(FileAccessError):
     """A temporary file has refused a block, which therefore stays in memory."""
 
 
+class ScanStoppedError(Exception):
+    """A scan of the runs has ended early, because its statement has."""
+
+    def __init__(self) -> None:
+        super().__init__(_MARK)
+
+
+def is_stopped_scan(error: BaseException) -> bool:
+    """Return True if `error` is a ScanStoppedError, or DuckDB's report of one."""
+    return isinstance(error, ScanStoppedError) or f"{ScanStoppedError.__name__}: {_MARK}" in str(error)
+
+
 def find_file_failure(error: BaseException) -> str | None:
     """Return the reason if a FileAccessError has caused `error`."""
     match = _FAILURE.search(str(error))

@@ -20,6 +20,7 @@ from aurora_mysql.catalog.model import Catalog, Table
 from aurora_mysql.engine.columnstore.arrow_slots import ArrowSlots
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.columnstore.delta import Delta, build_net_rows, match_keys
+from aurora_mysql.engine.columnstore.scan_source import RowSource
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
 from aurora_mysql.engine.keys import Key, TableKeys, make_picker
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
@@ -73,6 +74,11 @@ def _overlay_delta(slots: ArrowSlots, delta: Delta, source: str) -> str:
 def put_rows(slots: ArrowSlots, layout: ArrowLayout, rows: pa.Table) -> str:
     """Return a relation that has physical `rows`, to be read in place of their table."""
     return f"(SELECT {_select_collated(layout)} FROM {slots.put(f'aurora_base_{layout.table.id}', rows)})"
+
+
+def put_source(slots: ArrowSlots, layout: ArrowLayout, source: RowSource) -> str:
+    """Return a relation that has the physical rows of `source`, to be read in place of their table."""
+    return f"(SELECT {_select_collated(layout)} FROM {slots.put_source(f'aurora_runs_{layout.table.id}', source)})"
 
 
 def install_overlay(

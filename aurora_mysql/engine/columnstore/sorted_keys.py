@@ -132,7 +132,7 @@ class SortedKeys:
                 rows = fetch_all(cursor.execute(f"{select} {source} {condition}", params))
                 if self.indexes.get(key) is index and index.end_row_id == end:  # no checkpoint has changed the ids
                     return rows
-        source = f"vol.main.{table.physical_name}" if snapshot is None else snapshot.get_source(table)
+        source = table.physical_name if snapshot is None else snapshot.get_source(table)
         rows = fetch_all(cursor.execute(parse_cached(cursor, f"{select} {source} {condition}"), params))
         is_slow = time.monotonic() - began_s >= SLOW_SCAN_S * len(values)
         if is_slow and key not in self.indexes and key not in self._failed and has_row_ids(table):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 from decimal import Decimal
+from functools import cached_property
 from typing import Any
 
 import pyarrow as pa
@@ -144,6 +145,10 @@ def _describe_type(kind: pa.DataType, is_bignum: bool) -> str | dict[str, list[i
     return "bignum" if is_bignum else _CORE_TYPES[kind]
 
 
+def _build_array(kind: pa.DataType, count: int, buffers: Sequence[bytes]) -> pa.Array:
+    return pa.Array.from_buffers(kind, count, list(map(pa.py_buffer, buffers[: kind.num_buffers])))
+
+
 class ArrowLayout:
     """Converts the rows of one table definition to Arrow, and updates the value statistics as it does so.
 
@@ -169,8 +174,10 @@ class ArrowLayout:
         self._folded = [
             (i, c.type.collation) for i, c in enumerate(table.columns) if not is_binary_collation(c.type.collation)
         ]
-        wide = {c.name for c in table.columns if is_wide(c.type)}
+        wide = self.wide_names = {c.name for c in table.columns if is_wide(c.type)}
         described = [_describe_type(kind, name in wide) for name, kind in zip(self.names, self.types, strict=True)]
+        #: The core's name for the Arrow type of each column.
+        self.core_types = described
         self._column_types = json.dumps(described)
         self._row_types = json.dumps(described + ["string"] * len(self.hidden))
         self._key_types = json.dumps([_describe_type(kind, False) for kind in self.key_types])
@@ -179,6 +186,21 @@ class ArrowLayout:
         self.selected = [
             f"CAST({quote(n)} AS BIGNUM) AS {quote(n)}" if n in wide else quote(n) for n in self._schema_names
         ]
+
+    @cached_property
+    def schema(self) -> pa.Schema:
+        """The physical columns."""
+        return pa.schema(zip(self._schema_names, self.types + [pa.string()] * len(self.hidden), strict=True))
+
+    def build_array(self, position: int, count: int, buffers: Sequence[bytes]) -> pa.Array:
+        """Return the array of a column from the buffers that the core has built."""
+        return _build_array(self.types[position], count, buffers)
+
+    def record_samples(self, samples: Sequence[tuple[str, bool]]) -> None:
+        """Update the value statistics from the result of the row store's `sample_values`."""
+        self._record_string_stats([pa.array([text], pa.string()) for text, _ in samples])
+        if self.irregular_values is not None and any(has_irregular_dates for _, has_irregular_dates in samples):
+            self.irregular_values.add(self.table.id, Irregular.DATES)
 
     def to_physical(self, rows: ColumnRows) -> pa.Table:
         """Convert columnar rows to the physical layout."""
@@ -230,7 +252,7 @@ class ArrowLayout:
             return pa.concat_tables([self._build(half, names, types, described) for half in halves])
         arrays = []
         for kind, (buffers, has_irregular_dates) in zip(types, rows.build_arrays(described), strict=True):
-            arrays.append(pa.Array.from_buffers(kind, count, list(map(pa.py_buffer, buffers[: kind.num_buffers]))))
+            arrays.append(_build_array(kind, count, buffers))
             if has_irregular_dates and self.irregular_values is not None:
                 self.irregular_values.add(self.table.id, Irregular.DATES)
         return pa.Table.from_arrays(arrays, names=names)

@@ -19,7 +19,7 @@ import pyarrow.compute as pc
 from aurora_mysql.catalog.collations.keys import get_keys_version, has_version_3, strip_version_3
 from aurora_mysql.catalog.collations.legacy.definitions import LATIN1_ORDERS
 from aurora_mysql.catalog.duckdb_schema import collation_key_columns, key_collation, needs_collation_key, quote
-from aurora_mysql.catalog.model import Column, Index, Table
+from aurora_mysql.catalog.model import COLLATION_KEY_PREFIX, Column, Index, Table
 from aurora_mysql.catalog.values.wide_decimal import from_bignum, is_wide
 from aurora_mysql.core._native import Collation, Projection, Rows
 from aurora_mysql.engine.inverted_indexes import Inversion, find_inversion
@@ -203,6 +203,20 @@ class StoreLayout:
     def list_index_columns(self, number: int) -> list[str]:
         positions = [*range(len(self.table.columns)), *(one.position for one in self._derived.values())]
         return [self.table.columns[positions[position]].name for position, _ in self.indexes[number]]
+
+    @cached_property
+    def searchable_columns(self) -> dict[int, list[str]]:
+        """By index number, the leading parts that have the values of one of DuckDB's physical columns, by its name."""
+        columns, hidden = self.table.columns, collation_key_columns(self.table)
+        names = [column.name for column in columns] + [
+            COLLATION_KEY_PREFIX + columns[at].name if length is None and columns[at] in hidden else ""
+            for at, length in self._derived
+        ]
+        return {
+            number: list(takewhile(bool, [names[at] if order is None else "" for at, order in parts]))
+            for number, parts in enumerate(self.indexes)
+            if number not in self.inversions
+        }
 
     def name_indexes(self) -> list[list[tuple[str, str]]]:
         """Describe each index by what stays the same when the table is altered: its stored columns, and their keys."""

@@ -26,7 +26,7 @@ class Coverage(Enum):
     SERVED = auto()
     #: The table is about to be loaded, or is being loaded.
     PENDING = auto()
-    #: The table is small or has no index, or the row store can't hold all its rows.
+    #: The table is small or has no index, or the row store can't hold it.
     NONE = auto()
 
 

@@ -268,8 +268,6 @@ class RowStore:
         stored = self._tables.get(table.id)
         if stored is None or not stored.policy.is_permanent or stored.policy.has_failed or stored.duplicates:
             return Coverage.NONE
-        if stored.copy is not None and stored.copy.native.has_oversized_rows:
-            return Coverage.NONE
         return Coverage.SERVED if stored.is_loaded else Coverage.PENDING
 
     def has_room(self, *, for_large: bool) -> bool:

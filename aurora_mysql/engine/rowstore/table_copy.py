@@ -73,6 +73,7 @@ class TableCopy:
         native, layout: the definition that the applied changes have reached.
         last_layout: the definition after the changes that still wait.
         rows: an estimate of the table's size.
+        recorded_values: the table's id and the version of its value statistics, when a scan last passed those on.
         on_idle: called when no change waits any more.
         on_failure: called with the error that has made the copy useless.
     """
@@ -85,6 +86,7 @@ class TableCopy:
         self.on_idle: Callable[[], None] = lambda: None
         self.on_failure: Callable[[Exception], None] = lambda _: None
         self.is_complete = self.is_dropped = False
+        self.recorded_values: tuple[int, int] | None = None
         self._backlog: deque[tuple[Lsn, TableChange | Redefinition]] = deque()
         self._backlog_rows = 0
         self._defined_lsn = ZERO_LSN

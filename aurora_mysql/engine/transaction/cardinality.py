@@ -10,6 +10,7 @@ import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from operator import itemgetter
 
 import duckdb
@@ -17,8 +18,8 @@ import duckdb
 from aurora_mysql.catalog.duckdb_schema import duckdb_collation, quote
 from aurora_mysql.catalog.model import Index, IndexPart, Table
 from aurora_mysql.engine.rows.duckdb_values import fetch_all
-from aurora_mysql.engine.transaction.duckdb_calls import with_cursor
 from aurora_mysql.engine.transaction.queries import run_query
+from aurora_mysql.engine.transaction.run_reads import read_committed_rows
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
 
@@ -80,15 +81,15 @@ class Cardinalities:
             await asyncio.create_task(self._count_within_budget(tx, due))
 
     async def _count_within_budget(self, tx: Transaction, tables: Iterable[Table]) -> None:
-        async def fetch(sql: str) -> list[Row]:
-            return await with_cursor(tx, lambda cursor: fetch_all(cursor.execute(sql)))
+        async def fetch(table: Table, sql: str) -> list[Row]:
+            return await read_committed_rows(tx, lambda cursor: fetch_all(cursor.execute(sql)), [table])
 
         deadline_s = time.monotonic() + _REFRESH_BUDGET_S
         with suppress(TimeoutError):  # the statement shows the earlier figures
             async with asyncio.timeout(_REFRESH_TIMEOUT_S):
                 for table in tables:
                     with suppress(duckdb.CatalogException, duckdb.BinderException):  # it was just dropped or altered
-                        await self._count(tx, table, fetch, _QUICK_SAMPLE_ROWS)
+                        await self._count(tx, table, partial(fetch, table), _QUICK_SAMPLE_ROWS)
                     if time.monotonic() >= deadline_s:
                         await tx.engine.table_sizes.rows(table)  # the remaining tables show their row counts
                         break
@@ -107,9 +108,9 @@ class Cardinalities:
         await engine.apply_queue.wait(changes.last_lsn(table.id), [table])
         parts = list(dict.fromkeys(prefix[-1] for prefix in prefixes))
         hashes = ", ".join(_write_hash(table, part) for part in parts) or "1"
-        first = await fetch(f"SELECT {hashes} FROM {table.storage_name} LIMIT {_MAX_FETCHED_ROWS + 1}")
+        first = await fetch(f"SELECT {hashes} FROM {table.physical_name} LIMIT {_MAX_FETCHED_ROWS + 1}")
         is_small = len(first) <= _MAX_FETCHED_ROWS
-        rows: int = len(first) if is_small else (await fetch(f"SELECT count(*) FROM {table.storage_name}"))[0][0]
+        rows: int = len(first) if is_small else (await fetch(f"SELECT count(*) FROM {table.physical_name}"))[0][0]
         if is_small:
             distinct = {one: len(set(map(itemgetter(*map(parts.index, one)), first))) for one in prefixes}
         elif prefixes and rows > 1:
@@ -139,7 +140,7 @@ def _build_query(table: Table, prefixes: list[_Prefix], share: float) -> str:
     """Return a query of a `share` of the rows, for each prefix's number and the arguments of :func:`_extrapolate`."""
     names = {part: f"p{number}" for number, part in enumerate(dict.fromkeys(prefix[-1] for prefix in prefixes))}
     values = ", ".join(f"{_write_hash(table, part)} AS {name}" for part, name in names.items())
-    source = table.storage_name + (f" TABLESAMPLE {share * 100:.9f}% (system, 1)" if share < 1 else "")
+    source = table.physical_name + (f" TABLESAMPLE {share * 100:.9f}% (system, 1)" if share < 1 else "")
     sample = f"SELECT (row_number() OVER () - 1) // {_BLOCK_ROWS} AS block, {values} FROM {source}"
     counts = [
         f"SELECT {number}, sum(n), count(*), count_if(blocks = 1), sum(blocks) FROM ("
@@ -153,7 +154,7 @@ def _build_query(table: Table, prefixes: list[_Prefix], share: float) -> str:
 def _write_hash(table: Table, part: IndexPart) -> str:
     """Return the SQL for a number that stands for a value, and for those that its collation considers equal."""
     position = table.position[part.column.lower()]
-    value = quote(table.stored_columns[position]) + (f"[1:{part.length}]" if part.length else "")
+    value = quote(table.columns[position].name) + (f"[1:{part.length}]" if part.length else "")
     if collation := duckdb_collation(table.columns[position].type):
         value = f"lower(strip_accents({value}))" if "NOACCENT" in collation else f"lower({value})"
     return f"hash({value})"

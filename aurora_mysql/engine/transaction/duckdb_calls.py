@@ -11,7 +11,7 @@ import duckdb
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.columnstore.abandoned_queries import InterruptibleCall
-from aurora_mysql.engine.columnstore.file_errors import convert_file_failure, is_out_of_memory
+from aurora_mysql.engine.columnstore.file_errors import convert_file_failure, is_out_of_memory, is_stopped_scan
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import ER, StalePlanError, mysql_error
@@ -86,7 +86,7 @@ async def call_duckdb[T](
             await engine.ingested_schema.wait_for_catalog(engine.visible_lsn)
             if not engine.catalog.tables_by_id.keys() >= set(tx.handle.list_tables()):
                 raise StalePlanError("a table was dropped or altered") from None
-        if isinstance(error, duckdb.InterruptException):
+        if isinstance(error, duckdb.InterruptException) or is_stopped_scan(error):
             raise mysql_error(ER.QUERY_INTERRUPTED) from None
         if is_out_of_memory(error):
             engine.apply_queue.free_memory()

@@ -26,6 +26,7 @@ from aurora_mysql.engine.rowstore.lookup import MAX_ROWS, IndexColumns, ValueLoo
 from aurora_mysql.engine.rowstore.page_waits import read_cached
 from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_cursor
 from aurora_mysql.engine.transaction.row_reads import prepare_fetch
+from aurora_mysql.engine.transaction.run_reads import fetch_from_runs
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
 from aurora_mysql.util.lsn import Lsn
@@ -163,16 +164,17 @@ async def read_row_store(tx: Transaction, lookup: KeyLookup, lsn: Lsn) -> Sequen
     table, stored = lookup.table, tx.engine.row_store.table(lookup.table.id)
     if stored is None or stored.keys.table is not table or not await tx.engine.row_store.load(stored, tx.ctx):
         return None
-    keys = [(value,) for value in lookup.values]
+    keys, rows = [(value,) for value in lookup.values], None
     if lookup.key is table.key_index:
         ranges = [(key, key) for key in keys]
-        return await read_cached(
-            tx.engine.executor, lambda: stored.scan(0, ranges, lsn, MAX_ROWS, sort_by_key=True), tx.ctx
+        rows = await read_cached(
+            tx.engine.executor, lambda: stored.scan(0, ranges, lsn, MAX_ROWS + 1, sort_by_key=True), tx.ctx
         )
-    columns = IndexColumns.of_unique(table, lookup.key)
-    if columns is None:
-        return None
-    return await read_cached(tx.engine.executor, lambda: ValueLookup(columns, keys).find(stored, lsn), tx.ctx)
+    elif (columns := IndexColumns.of_unique(table, lookup.key)) is not None:
+        rows = await read_cached(tx.engine.executor, lambda: ValueLookup(columns, keys).find(stored, lsn), tx.ctx)
+    if rows is None or len(rows) > MAX_ROWS:
+        return await fetch_from_runs(tx, table, lookup.key.columns, keys, lsn)
+    return rows
 
 
 async def read_snapshot(tx: Transaction, lookup: KeyLookup, snapshot: Snapshot) -> Sequence[Row]:

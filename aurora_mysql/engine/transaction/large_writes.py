@@ -1,4 +1,4 @@
-"""Bounds the memory of a large transaction's rows and locks, and gets the row store ready for its lookups."""
+"""Bounds the memory of a large transaction's rows and locks."""
 
 from __future__ import annotations
 
@@ -16,7 +16,6 @@ from aurora_mysql.errors import ER, MySQLError
 ESCALATION_LOCKS = 200_000
 #: After each further half of that number, it waits this long for the short transactions on a busy table to end.
 _ESCALATION_WAIT_S = 0.5
-_KILL_CHECK_INTERVAL_S = 0.05
 
 
 async def spill_rows(tx: Transaction) -> None:
@@ -51,18 +50,3 @@ async def escalate_locks(tx: Transaction, *tables: Table) -> None:
                     raise
             finally:
                 locks.release_all(waiter)
-
-
-async def require_in_row_store(tx: Transaction, table: Table) -> bool:
-    """Wait until the row store serves `table`, and return False if it can't. Raises 1317."""
-    stored = tx.engine.row_store.table(table.id)
-    if stored is None or stored.readable is not None:
-        return stored is not None
-    task, time_slice = asyncio.create_task(tx.engine.row_store.require(stored)), TimeSlice(tx.ctx)
-    try:
-        while not task.done():
-            await asyncio.wait((task,), timeout=_KILL_CHECK_INTERVAL_S)
-            await time_slice.yield_now()
-        return task.result()
-    finally:
-        task.cancel()

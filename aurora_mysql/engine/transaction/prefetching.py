@@ -17,10 +17,10 @@ from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.rows.arrow_rows import arrow_array, arrow_type
 from aurora_mysql.engine.rows.duckdb_values import fetch_all
 from aurora_mysql.engine.rowstore.lookup import IndexColumns
-from aurora_mysql.engine.transaction.duckdb_calls import with_cursor
 from aurora_mysql.engine.transaction.locking import get_last_lsn, wait_until_applied
 from aurora_mysql.engine.transaction.row_reads import fetch_applied, get_stored
 from aurora_mysql.engine.transaction.row_search import RowSearch
+from aurora_mysql.engine.transaction.run_reads import read_committed_rows
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
 
@@ -65,7 +65,7 @@ async def fetch_candidates(tx: Transaction, table: Table, wanted: Mapping[str, S
     names = {f"k{number}": name for number, name in enumerate(wanted) if _is_comparable(table, name)}
     arrays = {key: arrow_array(wanted[name], arrow_type(_get_column(table, name).type)) for key, name in names.items()}
     condition = " AND ".join(f"t.{quote(name)} IS NOT DISTINCT FROM k.{key}" for key, name in names.items())
-    return await with_cursor(tx, partial(_fetch_matching, table, pa.table(arrays), condition))
+    return await read_committed_rows(tx, partial(_fetch_matching, table, pa.table(arrays), condition), [table])
 
 
 def _get_column(table: Table, name: str) -> Column:
@@ -79,7 +79,7 @@ def _is_comparable(table: Table, name: str) -> bool:
 
 def _fetch_matching(table: Table, wanted: pa.Table, condition: str, cursor: duckdb.DuckDBPyConnection) -> list[Row]:
     """Fetch the rows `t` that meet a condition with one of the `wanted` rows `k`, or all if there is no condition."""
-    sql = f"SELECT {', '.join(quote(column.name) for column in table.columns)} FROM vol.main.{table.physical_name} t"
+    sql = f"SELECT {', '.join(quote(column.name) for column in table.columns)} FROM {table.physical_name} t"
     if not condition:
         return fetch_all(cursor.execute(sql))
     cursor.register("aurora_wanted_rows", wanted)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from contextlib import AbstractAsyncContextManager, ExitStack, asynccontextmanager
 from functools import partial
 
 import duckdb
@@ -27,6 +27,7 @@ from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.rows.large_overlay import LargeOverlay, build_large_overlay
 from aurora_mysql.engine.rows.own_rows import OwnRows
 from aurora_mysql.engine.rows.temporary_tables import TemporaryRows
+from aurora_mysql.engine.rowstore.run_source import RunSource
 from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb
 from aurora_mysql.engine.transaction.key_lookups import (
     KeyLookup,
@@ -40,8 +41,10 @@ from aurora_mysql.engine.transaction.read_view import (
     keeps_commit,
     open_view_snapshot,
     sees_newest,
+    take_commit,
     take_view,
 )
+from aurora_mysql.engine.transaction.run_reads import open_selected, put_runs, select_for_runs
 from aurora_mysql.engine.transaction.statement_view import StatementView
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.viewed_tables import ViewedTable
@@ -73,7 +76,7 @@ async def open_cursor(
     viewed = {one.table.id: one for one in (relations or {}).values() if isinstance(one, ViewedTable)}
     relations = {name: one for name, one in (relations or {}).items() if not isinstance(one, ViewedTable)}
     lookups = await find_lookups(tx, sql, params, [table for table in tables if table.id not in viewed])
-    engine.apply_queue.deferral.record_query(table for table in tables if table.id not in lookups)
+    engine.apply_queue.deferral.record_query(one for one in tables if one.id not in lookups and tx.uses_columnar_copy)
     state = _reading_both(tx, tables, lookups, viewed) if viewed else _choose_state(tx, tables, latest, lookups, view)
     async with state as cursor:
         for table in tables:
@@ -102,7 +105,7 @@ def _choose_state(
     if tables and keeps_commit(tx, view) and not latest:
         return _reading_view(tx, tables, lookups, view)
     is_dirty = tx.isolation == "READ-UNCOMMITTED" and not latest
-    if lookups or (tables and tx.engine.apply_queue.is_busy):
+    if lookups or (tables and (tx.engine.apply_queue.is_busy or not tx.uses_columnar_copy)):
         return _looking_up_newest(tx, tables, lookups, is_dirty, view)
     return _reading_newest(tx, tables, is_dirty, view)
 
@@ -128,18 +131,21 @@ async def _reading_both(
 async def _reading_view(
     tx: Transaction, tables: Sequence[Table], lookups: Mapping[int, KeyLookup], view: StatementView | None = None
 ) -> AsyncIterator[duckdb.DuckDBPyConnection]:
-    snapshot = await open_view_snapshot(tx, tables, lookups, view)
-    try:
-        for table_id, planned in lookups.items():
-            lookup = await resolve_join(tx, planned, snapshot)
-            if (rows := await read_row_store(tx, lookup, snapshot.lsn)) is None:
-                rows = await read_snapshot(tx, lookup, snapshot)
-            await _refresh_overlays(tx, snapshot, [lookup.table], {table_id: rows}, view)
-        await _refresh_overlays(tx, snapshot, [table for table in tables if table.id not in lookups], {}, view)
-        yield snapshot.cursor
-    finally:
-        if snapshot.cursor in tx.engine.abandoned_queries:
-            tx.engine.read_views.abandon(get_view_id(tx, view), snapshot)
+    scanned, lsn = [table for table in tables if table.id not in lookups], await take_commit(tx, view)
+    with ExitStack() as stack:
+        runs = open_selected(tx, await select_for_runs(tx, scanned), lsn, stack)
+        snapshot = await open_view_snapshot(tx, [table for table in tables if table.id not in runs], lookups, view)
+        try:
+            for table_id, planned in lookups.items():
+                lookup = await resolve_join(tx, planned, snapshot)
+                if (rows := await read_row_store(tx, lookup, snapshot.lsn)) is None:
+                    rows = await read_snapshot(tx, lookup, snapshot)
+                await _refresh_overlays(tx, snapshot, [lookup.table], {table_id: rows}, view)
+            await _refresh_overlays(tx, snapshot, scanned, runs, view)
+            yield snapshot.cursor
+        finally:
+            if snapshot.cursor in tx.engine.abandoned_queries:
+                tx.engine.read_views.abandon(get_view_id(tx, view), snapshot)
 
 
 @asynccontextmanager
@@ -153,14 +159,21 @@ async def _looking_up_newest(
     """Read both stores at one LSN. Only the tables that DuckDB must serve wait for the applier."""
     engine = tx.engine
     scanned = [table for table in tables if table.id not in lookups]
-    in_duckdb = list(scanned)
+    in_runs = await select_for_runs(tx, scanned)
+    in_duckdb = [table for table in scanned if table not in in_runs]
     while True:
         lsn = engine.visible_lsn
         snapshot = await _open_newest(tx, in_duckdb, lsn)
-        try:
+        with ExitStack() as stack:
+            stack.callback(engine.read_views.release, [snapshot])
             newest_lsn = engine.visible_lsn  # first, so that the next line covers it
             is_newest = _get_last_lsn(tx, in_duckdb) <= max(snapshot.lsn, snapshot.base_lsn)
             lsn = max(newest_lsn if is_newest else lsn, snapshot.base_lsn)
+            runs = open_selected(tx, in_runs, lsn, stack)
+            if len(runs) < len(in_runs):
+                in_duckdb += [table for table in in_runs if table.id not in runs]
+                in_runs = [table for table in in_runs if table.id in runs]
+                continue
             for table_id, planned in lookups.items():
                 lookup = await resolve_join(tx, planned, snapshot)
                 is_applied = lookup.table in in_duckdb
@@ -170,11 +183,9 @@ async def _looking_up_newest(
                     break
                 await _refresh_overlays(tx, snapshot, [lookup.table], {table_id: rows}, view, is_dirty)
             else:
-                await _refresh_overlays(tx, snapshot, scanned, {}, view, is_dirty)
+                await _refresh_overlays(tx, snapshot, scanned, runs, view, is_dirty)
                 yield snapshot.cursor
                 return
-        finally:
-            engine.read_views.release([snapshot])
 
 
 async def _open_newest(tx: Transaction, tables: Sequence[Table], lsn: Lsn) -> Snapshot:
@@ -276,7 +287,7 @@ async def _refresh_overlays(
     tx: Transaction,
     snapshot: Snapshot,
     tables: Sequence[Table],
-    supplied: Mapping[int, Sequence[Row]],
+    supplied: Mapping[int, Sequence[Row] | RunSource],
     view: StatementView | None,
     is_dirty: bool = False,
 ) -> None:
@@ -289,7 +300,7 @@ async def _refresh_overlays(
         overlay = snapshot.overlays.get(table.id)
         if overlay is not None and overlay.version == version and table.id not in supplied:
             continue
-        images = dict(snapshot.images(own.keys))
+        images = {} if isinstance(supplied.get(table.id), RunSource) else dict(snapshot.images(own.keys))
         large = await _collect_uncommitted(tx, table, images, view, is_dirty)
         has_source = table.id in supplied or table.id in snapshot.sources or table.storage_name in snapshot.deltas
         if images or large or overlay is not None or base is not None or has_source:
@@ -301,7 +312,10 @@ async def _refresh_overlays(
             for table, layout, images, base, large, version in stale:
                 snapshot.overlays[table.id] = Overlay(None)
                 rows = supplied.get(table.id)
-                source = snapshot.get_source(table) if rows is None else put_rows(slots, layout, layout.rows(rows))
+                if isinstance(rows, RunSource):
+                    source = put_runs(slots, rows)
+                else:
+                    source = snapshot.get_source(table) if rows is None else put_rows(slots, layout, layout.rows(rows))
                 install_overlay(slots, table, layout, images, base, source, large)
                 snapshot.overlays[table.id] = Overlay(version if rows is None else None)
 

@@ -13,10 +13,10 @@ from aurora_mysql.catalog.duckdb_schema import quote
 from aurora_mysql.engine.columnstore.file_errors import is_out_of_memory
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.rows.duckdb_values import fetch_all, fetch_batches
-from aurora_mysql.engine.transaction.duckdb_calls import with_cursor
 from aurora_mysql.engine.transaction.locking import wait_until_applied
 from aurora_mysql.engine.transaction.row_reads import get_stored
 from aurora_mysql.engine.transaction.row_search import RowSearch
+from aurora_mysql.engine.transaction.run_reads import read_committed_rows
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
 
@@ -50,7 +50,7 @@ class RowBatch:
         tx, table = self._tx, self.search.table
         with tx.engine.apply_queue.keeping_merged([table]):
             await wait_until_applied(tx, table)
-            await with_cursor(tx, partial(self._fetch, wanted), [table])
+            await read_committed_rows(tx, partial(self._fetch, wanted), [table])
 
     def try_catch_up(self) -> bool:
         """Apply the commits since the batch began, some of which it may have. Return False if they are too many."""
@@ -77,7 +77,7 @@ class RowBatch:
         table, values = self.search.table, list(wanted)
         is_irregular = self._tx.engine.irregular_values.has_strings(table.id)
         relation, condition = self.search.build_join(wanted, is_irregular=is_irregular)
-        source, join = f"vol.main.{table.physical_name} t", f"JOIN aurora_wanted_rows k ON {condition}"
+        source, join = f"{table.physical_name} t", f"JOIN aurora_wanted_rows k ON {condition}"
         names = ", ".join("NULL" if one.name in self._unread else f"t.{quote(one.name)}" for one in table.columns)
         cursor.register("aurora_wanted_rows", relation)
         try:

@@ -1,4 +1,4 @@
-"""Reads by key and by index: from the write set, then the row store, then DuckDB."""
+"""Reads by key and by index: from the write set, then the row store, then a scan of its runs, then DuckDB's copy."""
 
 from __future__ import annotations
 
@@ -19,8 +19,9 @@ from aurora_mysql.engine.rowstore.lookup import NotLoadedError, TableView
 from aurora_mysql.engine.rowstore.page_waits import read_cached
 from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.engine.rowstore.table_rows import TableRows
-from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_cursor
+from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb
 from aurora_mysql.engine.transaction.read_view import keeps_commit, open_view_snapshot, take_commit
+from aurora_mysql.engine.transaction.run_reads import fetch_from_runs, read_committed_rows
 from aurora_mysql.engine.transaction.statement_view import StatementView
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.waits import Wait, Waiting
@@ -63,6 +64,8 @@ async def read_committed(
         if found is not None:
             return found[0] if found else None
     note_duckdb_reason(tx.ctx, DuckDbReason.NOT_IN_ROW_STORE)
+    if (rows := await fetch_from_runs(tx, table, table.key_columns, [normal], lsn)) is not None:
+        return rows[0] if rows else None
     return await get_from_duckdb(tx, table, normal, view)
 
 
@@ -166,6 +169,8 @@ async def read_latest(tx: Transaction, keys: TableKeys, normal: Key) -> Row | No
     if found is not None:
         return found[0] if found else None
     note_duckdb_reason(tx.ctx, DuckDbReason.NOT_IN_ROW_STORE)
+    if (newest := await fetch_from_runs(tx, table, table.key_columns, [normal], NEWEST)) is not None:
+        return newest[0] if newest else None
     recent = (await wait_for_bulk_changes(tx, table)).unapplied.index_rows()
     if normal in recent:
         return recent[normal]
@@ -181,7 +186,7 @@ async def fetch_applied(tx: Transaction, table: Table, fetch: Fetch) -> tuple[Ta
         while True:
             stored = await wait_for_bulk_changes(tx, table)
             applied_lsn = engine.applied_lsn
-            rows = await with_cursor(tx, fetch, [table])
+            rows = await read_committed_rows(tx, fetch, [table])
             is_unmoved = engine.applied_lsn == applied_lsn and stored.bulk_lsn <= applied_lsn
             if is_unmoved or engine.row_store.changes.last_lsn(table.id) <= applied_lsn:
                 return stored, rows
@@ -205,7 +210,7 @@ async def prepare_key_fetch(
     condition = " AND ".join(f"{quote(key_column_name(table, c))} = ${i + 1}" for i, c in enumerate(columns))
 
     def fetch(cursor: duckdb.DuckDBPyConnection) -> list[Row]:
-        source = f"vol.main.{table.physical_name}" if snapshot is None else snapshot.get_source(table)
+        source = table.physical_name if snapshot is None else snapshot.get_source(table)
         sql = f"SELECT {names} FROM {source} WHERE {condition}"
         return fetch_all(cursor.execute(parse_cached(cursor, sql), [to_duckdb_param(v) for v in normal]))
 

@@ -45,6 +45,8 @@ class Transaction:
     allows_statement_view = False
     #: Whether the statement's calls of DuckDB should take long, and whether one did.
     expects_long = took_long = False
+    #: Its queries read the columnar copies whatever the session says, because it compares them with the runs.
+    requires_columnar_copy = False
     #: The number of its locks when the transaction last waited to replace them with table locks.
     locks_at_escalation = 0
     #: Committed rows that were fetched in advance: a table's last LSN and the row of each value, by table and index.
@@ -103,6 +105,11 @@ class Transaction:
     def has_lasting_view(self) -> bool:
         """True if the plain reads of several statements share one read view."""
         return not self.autocommit and self.locks_ranges
+
+    @property
+    def uses_columnar_copy(self) -> bool:
+        """False if DuckDB is to scan the runs of all tables (aurora_columnar_copy)."""
+        return self.requires_columnar_copy or bool(self.ctx.variables.get("aurora_columnar_copy", True))
 
     async def use_table(self, table: Table) -> None:
         """Keep the definition of `table` from changing until the transaction ends.

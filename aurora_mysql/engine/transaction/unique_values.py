@@ -24,6 +24,7 @@ from aurora_mysql.engine.transaction.row_reads import (
     read_latest,
     wait_for_bulk_changes,
 )
+from aurora_mysql.engine.transaction.run_reads import fetch_from_runs, read_committed_rows
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
 
@@ -70,10 +71,10 @@ async def check_counters(tx: Transaction, table: Table) -> None:
             f"max({quote(name)})" + ("" if limit is None else f" FILTER ({quote(name)} <= {limit})")
             for name, limit in zip(names, limits, strict=True)
         ]
-        sql = f"SELECT {', '.join(maximums)} FROM vol.main.{table.physical_name}"
+        sql = f"SELECT {', '.join(maximums)} FROM {table.physical_name}"
         applied = (0,) * len(names)
         if table.storage_name not in tx.engine.column_store.unwritten:
-            (applied,) = await with_cursor(tx, lambda cursor: cursor.execute(sql).fetchall())
+            (applied,) = await read_committed_rows(tx, lambda cursor: cursor.execute(sql).fetchall(), [table])
         for name, limit, value in zip(names, limits, applied, strict=True):
             position = table.position[name.lower()]
             values = (value or 0, *(row[position] or 0 for row in unapplied))
@@ -140,6 +141,11 @@ async def _find_committed(tx: Transaction, table: Table, index: Index, value: Ke
         )
         if found is not None:
             return found
+    has_prefix = any(part.length is not None for part in index.parts)
+    if not has_prefix and (number is not None or not tx.uses_columnar_copy):
+        found = await fetch_from_runs(tx, table, index.columns, [value], NEWEST)
+        if found is not None:
+            return found
     if (row := (await wait_for_bulk_changes(tx, table)).unapplied.find_unique(index.name, value)) is not None:
         return (row,)
 
@@ -153,10 +159,9 @@ async def _find_committed(tx: Transaction, table: Table, index: Index, value: Ke
                 name = prefix_key_expression(table, column, part.length, [value[i]], is_irregular=is_irregular)
             conditions.append(f"{name} = ${i + 1}")
         names = ", ".join(quote(c.name) for c in table.columns)
-        sql = f"SELECT {names} FROM vol.main.{table.physical_name} WHERE {' AND '.join(conditions)}"
+        sql = f"SELECT {names} FROM {table.physical_name} WHERE {' AND '.join(conditions)}"
         return fetch_all(cursor.execute(parse_cached(cursor, sql), [to_duckdb_param(v) for v in value]))
 
-    has_prefix = any(part.length is not None for part in index.parts)
     fetch = find if has_prefix else await prepare_key_fetch(tx, table, index.columns, value)
     stored, rows = await fetch_applied(tx, table, fetch)
     if (row := stored.unapplied.find_unique(index.name, value)) is not None:

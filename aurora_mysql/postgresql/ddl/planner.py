@@ -48,7 +48,7 @@ from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.parse.ddl.printer import backtick
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
-from aurora_mysql.sql.statements.ddl.rows.batches import run_on_column_store
+from aurora_mysql.sql.statements.ddl.rows.batches import read_tables
 
 
 async def plan_ddl(session: Session, statement: Statement) -> Plan:
@@ -372,5 +372,4 @@ async def _find_rows(session: Session, table: Table, conditions: Sequence[str]) 
         ]
 
     services = session.executor.services
-    await services.engine.apply_queue.wait(services.engine.visible_lsn)
-    return await run_on_column_store(DdlRun(session.ctx, services.engine, services, session.ctx.database), find)
+    return await read_tables(DdlRun(session.ctx, services.engine, services, session.ctx.database), find, [table])

@@ -29,7 +29,7 @@ async def can_offload(
 
     A transaction with a long-lived read view qualifies only while the tables haven't changed since the view was opened.
     """
-    if services.read_offloader is None or not services.engine.is_writer:
+    if services.read_offloader is None or not services.engine.is_writer or not tx.uses_columnar_copy:
         return False
     if tx.has_writes or tx.isolation == "READ-UNCOMMITTED" or not services.variables.get("aurora_offload_reads", ctx):
         return False

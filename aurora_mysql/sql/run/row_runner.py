@@ -16,10 +16,10 @@ from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.rowstore.lookup import NotLoadedError, TableView
 from aurora_mysql.engine.rowstore.page_waits import fetch_pages
 from aurora_mysql.engine.time_slice import TimeSlice
-from aurora_mysql.engine.transaction.large_writes import require_in_row_store
 from aurora_mysql.engine.transaction.read_view import hold_view, may_have_mixed_states
 from aurora_mysql.engine.transaction.row_reads import duplicates_of, open_table, read_row
 from aurora_mysql.engine.transaction.statement_view import StatementView
+from aurora_mysql.engine.transaction.table_loads import require_in_row_store
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import unsupported
 from aurora_mysql.redo.record import Row

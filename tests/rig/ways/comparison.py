@@ -49,6 +49,8 @@ def list_wrong_answers(
         known = {aspect: entry for aspect, entry in case.known.items() if not (alike and aspect == "rows")}
         if in_duckdb:  # Its optimizer decides how often a conversion runs, and therefore how often that warns.
             found = [d for d in found if not _is_repetition(d) or f"warning {d.place}" in known]
+            if not found:
+                known = {aspect: entry for aspect, entry in known.items() if entry.name != "warning-repetitions"}
         wrong += [f"{sql}\n    {problem}" for problem in known_differences.problems(found, known)]
     return wrong
 

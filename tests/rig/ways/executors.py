@@ -27,9 +27,9 @@ def differing_executors(session: Session, seed: int, row_count: int, forms: int,
             for sql in (*["BEGIN"] * chance.randrange(2), *(queries.make_change() for _ in range(6))):
                 assert not session.run(sql).error, sql
         texts = [queries.make_query(seed * forms + number) for _ in range(_EXECUTIONS)]
-        session.run("SET aurora_memory_plans = OFF")
+        session.run(f"SET aurora_memory_plans = OFF, aurora_columnar_copy = {(seed // 2 + number) % 2}")
         expected = [session.run(sql) for sql in texts]
-        session.run("SET aurora_memory_plans = ON")
+        session.run(f"SET aurora_memory_plans = ON, aurora_columnar_copy = {number // 2 % 2}")
         before = _count_duckdb_statements(session)
         found = [session.run(sql) for sql in texts]
         counts.update(queries=len(texts), in_duckdb=_count_duckdb_statements(session) - before)

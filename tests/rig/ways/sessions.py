@@ -287,6 +287,14 @@ class DuckDbPath(ExecutionPath):
         assert not self._send_unchanged("SET aurora_memory_plans = OFF").error
 
 
+class RunsPath(ExecutionPath):
+    """Runs statements in DuckDB, which scans the runs instead of its columnar copies."""
+
+    def _begin(self) -> None:
+        super()._begin()
+        assert not self._send_unchanged("SET aurora_memory_plans = OFF, aurora_columnar_copy = OFF").error
+
+
 class RoutingPath(ExecutionPath):
     """Sends statements to the routing endpoint."""
 
@@ -315,7 +323,7 @@ class PreparedForwardingPath(ForwardingPath, PreparedPath):
 EXECUTION_PATHS: dict[str, type[ExecutionPath]] = {
     "text": ExecutionPath, "known": CachedPath, "prepared": PreparedPath, "own_rows": WriteSetPath,
     "reader": ReaderPath,
-    "duckdb": DuckDbPath, "routing": RoutingPath,
+    "duckdb": DuckDbPath, "runs": RunsPath, "routing": RoutingPath,
 }  # fmt: skip
 #: Includes the paths that only scripts and the stateful tester use.
 ALL_PATHS: dict[str, type[ExecutionPath]] = {

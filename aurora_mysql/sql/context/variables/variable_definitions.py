@@ -178,6 +178,7 @@ VARIABLES: dict[str, Variable] = {
     "skip_character_set_client_handshake": _static(False),
     READ_CONSISTENCY: Variable(APPLIED, "", choices=("", "EVENTUAL", "SESSION", "GLOBAL")),
     "aurora_fwd_writer_idle_timeout": _number(APPLIED, 60, 1, 86400, "global"),
+    "aurora_columnar_copy": Variable(APPLIED, True),
     "aurora_memory_plans": Variable(APPLIED, True),
     "aurora_offload_reads": Variable(APPLIED, False),
     "aurora_wide_decimals": Variable(APPLIED, False),
@@ -416,8 +417,8 @@ RESTRICTED = frozenset(
 )  # fmt: skip
 #: Variables that a SET_VAR hint can set. As hints are not checked for privileges, none of them is restricted.
 HINTABLE = frozenset(
-    ("aurora_memory_plans", "aurora_wide_decimals", "auto_increment_increment", "auto_increment_offset", "big_tables",
-     "cte_max_recursion_depth",
+    ("aurora_columnar_copy", "aurora_memory_plans", "aurora_wide_decimals", "auto_increment_increment",
+     "auto_increment_offset", "big_tables", "cte_max_recursion_depth",
      "default_table_encryption", "default_tmp_storage_engine", "div_precision_increment", "end_markers_in_json",
      "eq_range_index_dive_limit", "foreign_key_checks", "group_concat_max_len", "insert_id",
      "internal_tmp_mem_storage_engine", "join_buffer_size", "lock_wait_timeout", "max_error_count",

@@ -248,14 +248,14 @@ class _Alteration:
             return False
         name = quote(source.name)
         missing = f"coalesce({name}, 0) = 0" if run.ctx.settings.zero_generates_id else f"{name} IS NULL"
-        return bool(await batches.query(run, f"SELECT 1 FROM vol.main.{table.physical_name} WHERE {missing} LIMIT 1"))
+        return bool(await batches.query(run, table, f"SELECT 1 FROM {table.physical_name} WHERE {missing} LIMIT 1"))
 
     async def _rebuild(self, row_count: int, *, is_large: bool, blocks: bool) -> int:
         run, table, altered = self._run, self._table, self._altered
         if is_large and not blocks and HIDDEN_KEY in table.position:
             # Duplicate hidden keys, which earlier releases could store, are repaired by numbering all rows again.
-            sql = f"SELECT count(*) > count(DISTINCT {HIDDEN_KEY}) FROM vol.main.{table.physical_name}"
-            ((blocks,),) = await batches.query(run, sql)
+            sql = f"SELECT count(*) > count(DISTINCT {HIDDEN_KEY}) FROM {table.physical_name}"
+            ((blocks,),) = await batches.query(run, table, sql)
         is_online = is_large and not blocks
         for clause in self._spec.online_clauses:
             if clause == "ALGORITHM=INSTANT" or must_block_writes(altered):

@@ -151,7 +151,7 @@ class BatchedLookups:
         # A lookup that runs alone asks for the load itself.
         if stored.readable is None and any(level.row_count >= MIN_ROWS for level in self._levels):
             await self._tx.engine.row_store.load(stored, self._tx.ctx)
-        return stored.readable is None or stored.readable.has_oversized_rows
+        return stored.readable is None or stored.readable.has_long_rows
 
     async def _find_in(self, level: Level, search: RowSearch, value: Key) -> Sequence[Row] | None:
         if level.row_count < MIN_ROWS:

@@ -14,11 +14,12 @@ from aurora_mysql.core.types import LockMode, WriteCounts, WriterOptions
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.rowstore.page_waits import fetch_pages
 from aurora_mysql.engine.time_slice import TimeSlice
-from aurora_mysql.engine.transaction.large_writes import escalate_locks, require_in_row_store, spill_rows
+from aurora_mysql.engine.transaction.large_writes import escalate_locks, spill_rows
 from aurora_mysql.engine.transaction.locking import check_writer, wait_for_lock
 from aurora_mysql.engine.transaction.queries import find_by_columns, spool_by_columns
 from aurora_mysql.engine.transaction.read_view import sees_newest
 from aurora_mysql.engine.transaction.row_search import RowSearch
+from aurora_mysql.engine.transaction.table_loads import require_in_row_store
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.unique_values import find_duplicated_keys, find_unique
 from aurora_mysql.engine.transaction.write_input import WriteInput, read_all_batches, read_batches
@@ -402,8 +403,8 @@ class RowWriter:
         """Say whether a cascade may reach a table outside the row store, so that its path must be known in advance."""
         if self._lookup_count >= MIN_ROWS:
             stored = filter(None, map(self.tx.engine.row_store.table, self.writer.related))
-            has_oversized_rows = any(one.readable is not None and one.readable.has_oversized_rows for one in stored)
-            self._wants_children = has_oversized_rows or bool(self._unstored)
+            has_long_rows = any(one.readable is not None and one.readable.has_long_rows for one in stored)
+            self._wants_children = has_long_rows or bool(self._unstored)
         return [(int(self._wants_children),)]
 
     async def _on_require_single_row(self, writer: TableWriter, key: Key) -> Rows:

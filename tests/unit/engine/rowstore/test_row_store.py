@@ -203,7 +203,7 @@ def test_damaged_file_is_rebuilt(tmp_path):
     with_world(tmp_path, work)
 
 
-def test_oversized_row_is_read_from_duckdb(tmp_path):
+def test_a_long_row_leaves_the_row_executor(tmp_path):
     async def work(schema):
         await schema.run("CREATE TABLE t (id INT PRIMARY KEY, k INT, body LONGTEXT, KEY (k))")
         rows, q = [(1, 1, "x" * (2 << 20)), (2, 2, "small")], QuerySession(schema)

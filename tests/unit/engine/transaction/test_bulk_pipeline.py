@@ -13,7 +13,7 @@ from aurora_mysql.engine.rows import commit_encoder
 from aurora_mysql.engine.transaction import queries
 from aurora_mysql.redo.codec import CommitAssembler, encode_large_commit
 from aurora_mysql.redo.record import Commit
-from aurora_mysql.sql.statements.ddl.rows import batches
+from aurora_mysql.sql.statements.ddl.rows import batches, online, table_scan
 from aurora_mysql.sql.statements.ddl.rows.hidden_table import HiddenTable
 from aurora_mysql.sql.statements.dml.files import load_data
 from aurora_mysql.sql.statements.row_writer import requests, worker_steps
@@ -184,9 +184,9 @@ def test_the_copy_of_a_few_large_rows_is_created_before_the_scan(session, monkey
     """DuckDB keeps the rows of a table that is newer than an open transaction in memory."""
     monkeypatch.setattr(batches, "BATCH_BYTES", 100_000)
     query(session, "INSERT INTO t SELECT n, n, REPEAT('x', 10000) FROM n WHERE n < 50")
-    events, create, open_scan = [], HiddenTable.create, batches.open_scan
+    events, create, open_scan = [], HiddenTable.create, online.open_scan
     monkeypatch.setattr(HiddenTable, "create", lambda *args, **more: events.append("create") or create(*args, **more))
-    monkeypatch.setattr(batches, "open_scan", lambda *args, **more: events.append("scan") or open_scan(*args, **more))
+    monkeypatch.setattr(online, "open_scan", lambda *args, **more: events.append("scan") or open_scan(*args, **more))
     query(session, "ALTER TABLE t FORCE")
     assert events == ["create", "scan"]
     assert query(session, "SELECT COUNT(*), SUM(LENGTH(text)) FROM t") == [(50, 500_000)]
@@ -197,8 +197,9 @@ def test_a_copy_of_wide_rows_begins_after_their_scan_has_ended(server, session, 
     size = server.services.engine.options.memory_limit_bytes // 7000
     query(session, "ALTER TABLE t MODIFY text LONGTEXT")
     query(session, f"INSERT INTO t SELECT n, n, REPEAT('x', {size}) FROM n WHERE n < 150")
-    events, fetch, write = [], batches.TableScan._fetch, HiddenTable.write
-    monkeypatch.setattr(batches.TableScan, "_fetch", lambda *args: events.append("fetch") or fetch(*args))
+    events, fetch, write = [], table_scan.CopyScan._fetch, HiddenTable.write
+    monkeypatch.setattr(table_scan, "try_open_runs", lambda *_: None)
+    monkeypatch.setattr(table_scan.CopyScan, "_fetch", lambda *args: events.append("fetch") or fetch(*args))
     monkeypatch.setattr(HiddenTable, "write", lambda *args, **more: events.append("write") or write(*args, **more))
     query(session, "ALTER TABLE t MODIFY v BIGINT")
     assert events == sorted(events) and events.count("write") > 1

@@ -38,6 +38,7 @@ mod text_rows;
 mod tls;
 mod transaction;
 mod tunnels;
+mod view;
 mod volume;
 mod write_set;
 mod writer;
@@ -120,6 +121,7 @@ mod _native {
         tls::{DetachedSocket, MachineTls, TlsConfig, TlsError, TlsSession},
         transaction::Transaction,
         tunnels::TunnelThread,
+        view::{ColumnScan, RunView, ScanPart},
         volume::{CopyProgress, LogBatch, LogFile, LogJob, LogLink, LogNotices, VolumeLog},
         write_set::TableWrites,
         writer::{RowWriter, TableDescription, WritePlan, summarize_update},

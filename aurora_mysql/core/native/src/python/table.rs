@@ -135,7 +135,7 @@ impl Table {
         Ok(key)
     }
 
-    fn encode_range(&self, index: usize, low: &Bound<PyTuple>, high: &Bound<PyTuple>) -> PyResult<KeyRange> {
+    pub fn encode_range(&self, index: usize, low: &Bound<PyTuple>, high: &Bound<PyTuple>) -> PyResult<KeyRange> {
         let (start, mut end) = (self.encode_key(index, low)?, self.encode_key(index, high)?);
         if index == 0 && start == end && low.len() == self.table.schema().indexes[0].len() {
             return Ok(KeyRange::Point(start));
@@ -211,6 +211,7 @@ impl Table {
         })?)
     }
 
+    #[pyo3(signature = (layout, columns, indexes, added, lsn, is_fork=false))]
     fn redefine(
         &self,
         layout: Layout,
@@ -218,6 +219,7 @@ impl Table {
         indexes: Vec<Option<usize>>,
         added: Option<Batch>,
         lsn: Lsn,
+        is_fork: bool,
     ) -> PyResult<Self> {
         let (schema, mut row) = (parse_schema(layout)?, Vec::new());
         if let Some(batch) = &added {
@@ -238,7 +240,8 @@ impl Table {
         });
         let indexes = indexes.into_iter().map(|origin| origin.map_or(Origin::Added(()), Origin::Kept)).collect();
         let history = self.table.describe().evolve(columns.collect::<PyResult<_>>()?, indexes)?;
-        Ok(Self { table: self.store.redefine(&self.table, schema, history, lsn)?, store: self.store.clone() })
+        let define = if is_fork { store::Store::fork } else { store::Store::redefine };
+        Ok(Self { table: define(&self.store, &self.table, schema, history, lsn)?, store: self.store.clone() })
     }
 
     #[pyo3(signature = (records, deleted, rows, batches, before=None))]
@@ -309,8 +312,17 @@ impl Table {
     }
 
     #[getter]
-    fn has_oversized_rows(&self) -> bool {
-        self.table.has_oversized_rows()
+    fn has_long_rows(&self) -> bool {
+        self.table.has_long_rows()
+    }
+
+    #[getter]
+    fn value_stats_version(&self) -> u64 {
+        self.table.get_value_stats_version()
+    }
+
+    fn sample_values(&self) -> Vec<(String, bool)> {
+        self.table.list_value_stats().iter().map(|it| (it.make_sample(), it.has_irregular_dates())).collect()
     }
 
     #[getter]

@@ -237,6 +237,35 @@ impl File {
         }
     }
 
+    /// Subtracts the data blocks from `start` on from `left_bytes`, and returns the key at which nothing is left.
+    ///
+    /// It reads an index block only if that covers more than is left.
+    pub(super) fn find_key_after(&self, start: &[u8], left_bytes: &mut u64) -> Result<Option<Vec<u8>>> {
+        let (root, target) = (&*self.read_root()?, Target::before(start));
+        let average_bytes = self.descriptor.plain_bytes / root.len() as u64;
+        let needs_index = average_bytes > *left_bytes;
+        let mut pass = |block: &Block, at, size_bytes| {
+            *left_bytes = left_bytes.saturating_sub(size_bytes);
+            let key = block.get_key(at);
+            (*left_bytes == 0).then(|| if self.descriptor.has_lsns { split_lsn(key).0 } else { key }.to_vec())
+        };
+        for at in self.search(root, target)..root.len() {
+            if !needs_index {
+                if let Some(key) = pass(root, at, average_bytes) {
+                    return Ok(Some(key));
+                }
+                continue;
+            }
+            let (index, _) = self.read_block(Pointer::decode(root, at, 0)?, Access::Bypass)?;
+            for at in self.search(&index, target)..index.len() {
+                if let Some(key) = pass(&index, at, Pointer::decode(&index, at, 0)?.plain_bytes.into()) {
+                    return Ok(Some(key));
+                }
+            }
+        }
+        Ok(None)
+    }
+
     /// Reads the filters for a range of keys into the cache.
     pub(super) fn prefetch_filters(&self, range: &Range<&[u8]>) -> Result<()> {
         let root = &*self.read_root()?;

@@ -186,6 +186,21 @@ impl Tree {
             .collect()
     }
 
+    /// Returns a key from `start` on, up to which no run has much more than `size_bytes`, unless none has that much left.
+    pub fn find_key_after(&self, start: &[u8], size_bytes: u64) -> Result<Option<Vec<u8>>> {
+        let mut ends = Vec::new();
+        for run in &self.runs {
+            let mut left_bytes = size_bytes;
+            for file in &run.files[find_file(&run.files, start)..] {
+                if let Some(end) = file.find_key_after(start, &mut left_bytes)? {
+                    ends.push(end);
+                    break;
+                }
+            }
+        }
+        Ok(ends.into_iter().min())
+    }
+
     /// Reads the filters for a range of keys into the cache, which a walk doesn't.
     pub fn prefetch_filters(&self, range: &Range<&[u8]>) -> Result<()> {
         self.runs.iter().try_for_each(|run| {

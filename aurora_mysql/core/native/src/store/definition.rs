@@ -8,13 +8,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::entry_codec::EntryCodec;
-use super::record::{IndexKeys, Record, Schema};
+use super::long_rows::PIECES;
+use super::record::{IndexKeys, MAX_SHAPES, Record, Schema, encode_entry_end};
+use super::value_stats::ValueStats;
 use crate::base::error::{Error, Result};
 use crate::values::Values;
 
 /// The id of the primary key is 0.
 pub type IndexId = usize;
-type ColumnId = usize;
+pub type ColumnId = usize;
 
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 struct Shape {
@@ -31,7 +33,8 @@ pub struct History {
     added_values: BTreeMap<ColumnId, Vec<u8>>,
     /// The indexes that may lack entries of earlier rows.
     pub unbuilt: BTreeSet<IndexId>,
-    pub has_oversized_rows: bool,
+    pub has_long_rows: bool,
+    pub value_stats: ValueStats,
     /// The indexes for which `Schema::is_ambiguous` holds.
     pub ambiguous: BTreeSet<IndexId>,
 }
@@ -46,8 +49,8 @@ pub enum Origin<T> {
 impl History {
     pub fn new(schema: &Schema) -> Self {
         let shape = Shape { columns: (0..schema.width).collect(), indexes: (1..schema.indexes.len()).collect() };
-        let (added_values, unbuilt, ambiguous) = Default::default();
-        Self { shapes: vec![shape], added_values, unbuilt, has_oversized_rows: false, ambiguous }
+        let (added_values, unbuilt, value_stats, ambiguous) = Default::default();
+        Self { shapes: vec![shape], added_values, unbuilt, has_long_rows: false, value_stats, ambiguous }
     }
 
     /// Records a schema change. An added column comes with its encoded value.
@@ -60,6 +63,7 @@ impl History {
                 Origin::Kept(position) => *old.columns.get(position).ok_or(MISMATCH)?,
                 Origin::Added(value) => {
                     last_column += 1;
+                    self.value_stats.add(&[last_column], &value);
                     self.added_values.insert(last_column, value);
                     last_column
                 }
@@ -96,8 +100,6 @@ impl History {
     }
 }
 
-/// A record has one byte for its shape.
-const MAX_SHAPES: usize = 256;
 const MISMATCH: Error = Error::Unstorable("its definition doesn't match its stored rows");
 pub const UNINDEXABLE: Error = Error::Unstorable("a new index can't be built from its stored rows");
 
@@ -157,12 +159,15 @@ impl Definition {
         let [entry, stored] = buffers;
         index_key.clone_into(entry);
         entry.extend_from_slice(key);
-        entry.extend((index_key.len() as u16).to_le_bytes());
+        entry.extend_from_slice(encode_entry_end(index_key, &mut [0; 6]));
         self.get_codec(number).map_or(entry, |codec| codec.encode(entry, stored))
     }
 
     /// Returns the form in which the file has a record.
     pub fn shrink<'a>(&self, record: Record<'a>, buffer: &'a mut Vec<u8>) -> &'a [u8] {
+        if record.measure_long_row() > 0 {
+            return record.abridge(buffer);
+        }
         if self.can_compute_keys { record.remove_keys(buffer) } else { record.0 }
     }
 
@@ -174,15 +179,29 @@ impl Definition {
         (0..self.schema.indexes.len()).map(|number| self.get_index_id(number))
     }
 
-    pub fn shape(&self) -> u8 {
-        (self.mappings.len() - 1) as u8
+    /// Returns the ids of all trees that the table may have.
+    pub fn list_tree_ids(&self) -> impl Iterator<Item = IndexId> {
+        self.list_index_ids().chain([PIECES])
     }
 
-    /// Returns the record's row in the current columns, or `None` if it was too large to store.
+    pub fn shape(&self) -> usize {
+        self.mappings.len() - 1
+    }
+
+    pub fn get_column_ids(&self, shape: usize) -> &[ColumnId] {
+        &self.history.shapes[shape].columns
+    }
+
+    /// Returns the record's row in the current columns, unless it is abridged.
+    #[inline]
     pub fn read_row<'a>(&self, record: Record<'a>, scratch: &'a mut Vec<u8>) -> Option<&'a [u8]> {
-        let row = record.row()?;
-        let Mapping { columns, is_prefix, .. } = &self.mappings[record.shape()];
-        let Some(columns) = columns else { return Some(row) };
+        Some(self.convert_row(record.shape(), record.row()?, scratch))
+    }
+
+    /// Returns a row of some shape in the current columns.
+    pub fn convert_row<'a>(&self, shape: usize, row: &'a [u8], scratch: &'a mut Vec<u8>) -> &'a [u8] {
+        let Mapping { columns, is_prefix, .. } = &self.mappings[shape];
+        let Some(columns) = columns else { return row };
         scratch.clear();
         scratch.extend_from_slice(if *is_prefix { row } else { &[] });
         let (mut rest, mut next) = (Values(row), 0);
@@ -199,7 +218,7 @@ impl Definition {
                 }
             }
         }
-        Some(scratch)
+        scratch
     }
 
     /// Returns the record's keys in a secondary index, or `None` if they can't be computed. A deleted row has no key.

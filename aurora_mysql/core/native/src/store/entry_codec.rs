@@ -6,7 +6,7 @@
 
 use std::cmp::Ordering;
 
-use super::record::{IndexPart, Schema};
+use super::record::{IndexPart, Schema, encode_entry_end};
 use crate::values::key;
 
 const PREDICTED: u8 = 1;
@@ -76,7 +76,7 @@ impl EntryCodec {
                 text.iter_mut().for_each(|byte| *byte = table[usize::from(*byte)]);
             }
         }
-        entry.extend((index_key.len() as u16).to_le_bytes());
+        entry.extend_from_slice(encode_entry_end(index_key, &mut [0; 6]));
     }
 }
 

@@ -6,10 +6,12 @@ use std::time::Instant;
 
 use super::before_images::{Replaced, Stored};
 use super::entry_buffer::EntryBuffer;
+use super::long_rows::{PIECES, PieceWriter, complete_for_indexes};
 use super::memtable::{Memtable, OldVersions, Version};
 use super::record::Record;
 use super::table::ROWS_PER_LOCK;
 use super::trees::{Trees, choose_filter_kind};
+use super::value_stats::ValueStats;
 use super::{Store, Table};
 use crate::base::error::Result;
 use crate::base::ids::Lsn;
@@ -30,10 +32,10 @@ const ENTRY_BYTES: usize = 8;
 
 /// One version of a row.
 #[derive(Clone, Copy)]
-struct Change<'a> {
-    key: &'a [u8],
-    lsn: Lsn,
-    record: Record<'a>,
+pub(super) struct Change<'a> {
+    pub key: &'a [u8],
+    pub lsn: Lsn,
+    pub record: Record<'a>,
 }
 
 impl Store {
@@ -65,6 +67,9 @@ impl Store {
         for (key, _) in records.list_keys().zip(records.list_keys().skip(1)).filter(|(key, next)| key == next) {
             replaced.remove(key);
         }
+        let mut stats = ValueStats::default();
+        records.list_pairs().for_each(|(_, record)| stats.add_record(&table.definition, Record(record)));
+        table.data.memtable.write().unwrap().value_stats.merge(&stats);
         self.flush_and_merge(std::slice::from_ref(table), || {
             let changes = records.list_pairs().map(|(key, record)| Change { key, lsn, record: Record(record) });
             let changes: Vec<_> = changes.inspect(|change| table.note_record(change.record)).collect();
@@ -87,17 +92,25 @@ impl Store {
 
     /// The caller holds the write lock.
     pub(super) fn flush_table(&self, listed: &Table, horizon_lsn: Lsn, last_lsn: Lsn) -> Result<usize> {
+        let horizon_lsn = listed.data.memtable.read().unwrap().limit_horizon(horizon_lsn);
+        let last_lsn = if last_lsn == NEWEST { NEWEST } else { horizon_lsn };
         let (is_dropped, mut versions) =
             (listed.data.is_dropped.load(SeqCst), listed.list_recent(horizon_lsn, last_lsn));
         // The definition is taken after the records, so that it knows all their shapes.
         let Some(table) = self.tables.lock().unwrap().get(&listed.data.id).cloned() else { return Ok(0) };
         if is_dropped {
             self.tables.lock().unwrap().remove(&table.data.id);
+            let freed_bytes = self.change_memtable(&table, |memtable| {
+                memtable.retire(NEWEST, &table.data.trees);
+                let views = std::mem::take(&mut memtable.views);
+                *memtable = Memtable::new(Vec::new());
+                (memtable.min_lsn, memtable.views) = (NEWEST, views);
+            });
             table.data.trees.change(|trees| *trees = Trees::default());
-            return Ok(self.change_memtable(&table, |memtable| *memtable = Memtable::new(Vec::new())));
+            return Ok(freed_bytes);
         }
         table.note_placement();
-        let is_used = |id: &_| table.definition.list_index_ids().any(|used| used == *id);
+        let is_used = |id: &_| table.definition.list_tree_ids().any(|used| used == *id);
         if !table.data.trees.get().0.keys().all(is_used) {
             table.data.trees.change(|trees| trees.0.retain(|id, _| is_used(id)));
         }
@@ -171,8 +184,9 @@ impl Store {
             RunWriter::new(self.file.clone(), Options { filter_kind: choose_filter_kind(id), has_lsns, is_base })
         };
         let (mut writer, mut effect, mut old_bytes) = (open(0), Effect::default(), 0);
+        let (stored_pieces, mut pieces) = (table.data.trees.copy_tree(PIECES), PieceWriter::new(open(PIECES)));
         let (mut indexes, mut buffer, mut count) = (IndexChanges::new(table), Vec::new(), 0);
-        let mut fetched = 0;
+        let (mut fetched, mut whole) = (0, Vec::new());
         for versions in changes.chunk_by(|one, next| one.key == next.key) {
             if indexes.entries.iter().map(EntryBuffer::size_bytes).sum::<usize>() > MAX_ENTRY_BYTES {
                 break;
@@ -186,7 +200,9 @@ impl Store {
             }
             count += versions.len();
             let found = Stored::find(&stored, versions[0].key, replaced)?;
-            let first = found.get_record();
+            let (key, record) = (versions[0].key, found.get_record());
+            let first = complete_for_indexes(&table.definition, &stored_pieces, key, record, NEWEST, &mut whole)?;
+            old_bytes += pieces.push(versions, first)?;
             effect.added_keys += i64::from(first.is_deleted()) - i64::from(versions[0].record.is_deleted());
             for (at, &Change { key, lsn, record: new }) in versions.iter().enumerate() {
                 let old = versions.get(at + 1).map_or(first, |earlier| earlier.record);
@@ -197,14 +213,14 @@ impl Store {
                 let value = (!new.is_deleted()).then(|| table.definition.shrink(new, &mut buffer));
                 writer.push(key, lsn, value, is_hot)?;
                 let removed_bytes = usize::from(new.is_deleted()) * (ENTRY_BYTES + key.len());
-                let replaced_bytes = usize::from(!old.is_deleted()) * (ENTRY_BYTES + key.len() + old.0.len());
+                let replaced_bytes = usize::from(!old.is_deleted()) * (ENTRY_BYTES + key.len() + measure_stored(old));
                 let unused_bytes = (removed_bytes + replaced_bytes) as u64;
                 effect.replaced_bytes += unused_bytes;
                 old_bytes += if lsn > OLDEST { unused_bytes } else { 0 };
                 indexes.add(key, lsn, old, new);
             }
         }
-        let mut runs = vec![(0, Run::new(writer.take_files()?, effect))];
+        let mut runs = vec![(0, Run::new(writer.take_files()?, effect)), (PIECES, pieces.finish()?)];
         for (id, mut entries) in table.definition.list_index_ids().zip(indexes.entries).filter(|it| it.1.len() > 0) {
             runs.push((id, write_entries(open(id), &mut entries, is_hot)?));
         }
@@ -219,9 +235,15 @@ impl Store {
     }
 }
 
+/// Returns about how much a record takes in the primary tree.
+fn measure_stored(record: Record) -> usize {
+    record.0.len() - if record.is_abridged() { 0 } else { record.measure_long_row() }
+}
+
 /// Tells the snapshots that the runs can't serve after `changes` to give up. Returns an LSN that all others see.
 fn prepare_snapshots(table: &Table, changes: &[Change], horizon_lsn: Lsn, max_old_bytes: u64) -> Lsn {
     let find_newest = |last| changes.iter().map(|it| it.lsn).filter(|&lsn| lsn <= last).max().unwrap_or_default();
+    let horizon_lsn = table.data.memtable.read().unwrap().limit_horizon(horizon_lsn);
     let (seen_lsn, newest_lsn) = (find_newest(horizon_lsn), find_newest(NEWEST));
     let memtable = &mut *table.data.memtable.write().unwrap();
     let OldVersions { lsn, size_bytes } = &mut memtable.old_versions;
@@ -230,7 +252,7 @@ fn prepare_snapshots(table: &Table, changes: &[Change], horizon_lsn: Lsn, max_ol
     if keeps_old {
         *lsn = newest_lsn.max(*lsn);
     }
-    memtable.min_lsn = memtable.min_lsn.max(if keeps_old { seen_lsn } else { newest_lsn });
+    memtable.retire(if keeps_old { seen_lsn } else { newest_lsn }, &table.data.trees);
     memtable.min_lsn
 }
 

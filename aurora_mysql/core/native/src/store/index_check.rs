@@ -7,6 +7,7 @@ use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Table;
+use super::long_rows::{PIECES, complete_for_indexes};
 use super::record::Record;
 use super::trees::Trees;
 use crate::base::error::Result;
@@ -48,13 +49,20 @@ impl IndexCheck {
         };
         let (definition, start) = (&self.table.definition, std::mem::take(&mut self.position));
         let walk = Walk { range: &start..EVERYTHING.end, backwards: false, lsn: NEWEST, access: Access::Bypass };
-        let (mut read_bytes, mut buffers) = (0, Default::default());
+        let (mut read_bytes, mut buffers, mut whole) = (0, Default::default(), Vec::new());
         let visit = |key: &[u8], value: Option<&[u8]>| {
             if read_bytes >= STEP_BYTES {
                 self.position = key.to_vec();
                 return Ok(false);
             }
             read_bytes += key.len() + value.map_or(0, <[u8]>::len);
+            let value = match value {
+                Some(record) if number == 0 => {
+                    let pieces = self.trees.get(PIECES);
+                    Some(complete_for_indexes(definition, pieces, key, Record(record), NEWEST, &mut whole)?.0)
+                }
+                _ => value,
+            };
             for (index, sum) in &mut self.sums {
                 match value {
                     Some(record) if number == 0 => {

@@ -3,15 +3,18 @@
 //!
 //! Commits continue meanwhile, and their flushes add runs to the unfinished trees. The filler's run goes below those.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use super::definition::{IndexId, UNINDEXABLE};
 use super::entry_buffer::EntryBuffer;
+use super::long_rows::{PIECES, complete_for_indexes, get_row_key, split_into_pieces};
 use super::record::Record;
 use super::sorter::{Sorter, SpilledRun};
-use super::trees::choose_filter_kind;
+use super::trees::{Trees, choose_filter_kind};
+use super::value_stats::ValueStats;
 use super::{Store, Table};
 use crate::base::error::{Error, Result};
 use crate::base::ids::Lsn;
@@ -56,7 +59,7 @@ enum Source {
     /// The rows of a load that have arrived in key order, and their number.
     Load(Box<RunWriter>, i64),
     /// A build reads the rows as of one LSN, which no snapshot of the table precedes.
-    Build(Tree, Lsn),
+    Build(Trees, Lsn),
     Finished,
 }
 
@@ -66,6 +69,9 @@ pub struct Filler {
     table: Arc<Table>,
     source: Source,
     rows: Pending,
+    /// The pieces of a load's long rows, and the keys of those rows that commits have replaced.
+    pieces: Pending,
+    replaced_long_rows: BTreeSet<Vec<u8>>,
     indexes: Vec<Pending>,
     /// The sorter is created in `directory` when it is first needed.
     sorter: Option<Sorter>,
@@ -80,9 +86,22 @@ impl Filler {
     /// Prepares the load of a new table.
     pub fn for_load(store: Arc<Store>, table: Arc<Table>, directory: PathBuf) -> Self {
         let indexes = (1..table.schema().indexes.len()).map(|number| Pending { number, ..<_>::default() }).collect();
-        let (rows, position, buffers, progress) = Default::default();
+        let (rows, pieces, replaced_long_rows, sorter, position, buffers, progress) = Default::default();
         let source = Source::Load(Box::new(open_writer(&store, 0)), 0);
-        Self { store, table, source, rows, indexes, sorter: None, directory, position, buffers, progress }
+        Self {
+            store,
+            table,
+            source,
+            rows,
+            pieces,
+            replaced_long_rows,
+            indexes,
+            sorter,
+            directory,
+            position,
+            buffers,
+            progress,
+        }
     }
 
     /// Prepares the build of the indexes that a table has got up to the commit `lsn`.
@@ -90,7 +109,9 @@ impl Filler {
         // The memtable has no entries for the versions that an earlier definition wrote.
         let writing = store.write_lock.lock();
         run_in_background(|| store.flush_table(&table, lsn, lsn))?;
-        let source = Source::Build(table.data.trees.copy_tree(0), table.data.memtable.read().unwrap().min_lsn);
+        let mut trees = Trees::clone(&table.data.trees.get());
+        trees.0.retain(|&id, _| id == 0 || id == PIECES);
+        let source = Source::Build(trees, table.data.memtable.read().unwrap().min_lsn);
         drop(writing);
         let mut filler = Self { source, ..Self::for_load(store, table, directory) };
         filler.indexes.retain(|index| !filler.table.is_built(index.number));
@@ -104,8 +125,13 @@ impl Filler {
             && [&self.position[..]].into_iter().chain(records.list_keys()).is_sorted_by(|one, next| one < next);
         let is_hot = self.store.file.has_free_cache();
         self.store.make_room(PART_BYTES.max(records.size_bytes()))?;
+        let mut stats = ValueStats::default();
         for (key, record) in records.list_pairs() {
             self.table.note_record(Record(record));
+            stats.add_record(&self.table.definition, Record(record));
+            if Record(record).measure_long_row() > 0 {
+                self.collect_pieces(key, Record(record).get_kept_values())?;
+            }
             self.collect(key, Record(record))?;
             let stored = self.table.definition.shrink(Record(record), &mut self.buffers[0]);
             if let (Source::Load(writer, count), true) = (&mut self.source, is_in_order) {
@@ -116,7 +142,15 @@ impl Filler {
                 self.rows.buffer.push_pair(key, stored);
             }
         }
+        self.table.data.memtable.write().unwrap().value_stats.merge(&stats);
         self.spill_if_full()
+    }
+
+    fn collect_pieces(&mut self, key: &[u8], row: &[u8]) -> Result<()> {
+        split_into_pieces(key, row).try_for_each(|(key, piece)| {
+            self.pieces.buffer.push_pair(&key, piece);
+            self.spill_if_full()
+        })
     }
 
     /// Reads some of the table's rows for a build. Returns false when none is left.
@@ -126,16 +160,19 @@ impl Filler {
 
     fn read_rows(&mut self) -> Result<bool> {
         // The tree of a replaced definition may have records of a later shape.
-        let (Source::Build(tree, lsn), true) = (&self.source, self.table.is_current()) else { return Ok(false) };
+        let (Source::Build(trees, lsn), true) = (&self.source, self.table.is_current()) else { return Ok(false) };
+        let (trees, lsn, table, mut whole) = (trees.clone(), *lsn, self.table.clone(), Vec::new());
         let (start, mut read_bytes) = (std::mem::replace(&mut self.position, EVERYTHING.end.to_vec()), 0);
-        let walk = Walk { range: &start..EVERYTHING.end, backwards: false, lsn: *lsn, access: Access::Bypass };
-        let is_done = tree.clone().walk(&walk, |key, record| {
+        let walk = Walk { range: &start..EVERYTHING.end, backwards: false, lsn, access: Access::Bypass };
+        let is_done = trees.get(0).walk(&walk, |key, record| {
             if read_bytes >= STEP_BYTES {
                 self.position = key.to_vec();
                 return Ok(false);
             }
-            read_bytes += key.len() + record.map_or(0, <[u8]>::len);
-            self.collect(key, record.map_or(Record::TOMBSTONE, Record)).map(|()| true)
+            let record = record.map_or(Record::TOMBSTONE, Record);
+            let record = complete_for_indexes(&table.definition, trees.get(PIECES), key, record, lsn, &mut whole)?;
+            read_bytes += key.len() + record.0.len();
+            self.collect(key, record).map(|()| true)
         })?;
         self.spill_if_full()?;
         Ok(!is_done)
@@ -143,11 +180,12 @@ impl Filler {
 
     /// Writes all that was collected. `after_part` is called between the parts, while no lock of the store is held.
     pub fn finish(&mut self, after_part: AfterPart) -> Result<()> {
-        let buffered = self.indexes.iter().chain([&self.rows]).map(|pending| pending.buffer.len());
+        let buffered = self.indexes.iter().chain([&self.rows, &self.pieces]).map(|pending| pending.buffer.len());
         self.progress.collected.fetch_add(buffered.sum(), Relaxed);
         let mut runs = Vec::new();
         if let Source::Load(writer, count) = std::mem::replace(&mut self.source, Source::Finished) {
             runs.push((0, run_in_background(|| self.finish_rows(*writer, count, after_part))?));
+            runs.push((PIECES, self.write_pieces(after_part)?));
         }
         for pending in std::mem::take(&mut self.indexes) {
             let id = self.table.definition.get_index_id(pending.number);
@@ -189,6 +227,7 @@ impl Filler {
             |key, _| {
                 if let Some(found) = loaded.get(key, NEWEST)? {
                     replaced += 1;
+                    self.replaced_long_rows.extend(Record(found.get_value()).is_abridged().then(|| key.to_vec()));
                     self.collect(key, Record(found.get_value()))?;
                     self.spill_if_full()?;
                 }
@@ -196,6 +235,15 @@ impl Filler {
             },
         )?;
         make_run(&mut writer, -replaced)
+    }
+
+    fn write_pieces(&mut self, after_part: AfterPart) -> Result<Arc<Run>> {
+        let (mut writer, pieces) = (open_writer(&self.store, PIECES), std::mem::take(&mut self.pieces));
+        self.sort(pieces, after_part, |key, piece, _| {
+            let is_replaced = self.replaced_long_rows.contains(get_row_key(key));
+            if is_replaced { Ok(()) } else { writer.push(key, OLDEST, Some(piece), false) }
+        })?;
+        make_run(&mut writer, 0)
     }
 
     /// Writes the entries that were collected once. A second occurrence cancels an entry.
@@ -244,13 +292,16 @@ impl Filler {
     }
 
     fn spill_if_full(&mut self) -> Result<()> {
-        let size_bytes: usize = self.indexes.iter().chain([&self.rows]).map(|it| it.buffer.size_bytes()).sum();
+        let size_bytes: usize =
+            self.indexes.iter().chain([&self.rows, &self.pieces]).map(|it| it.buffer.size_bytes()).sum();
         if size_bytes <= MAX_BUFFERED_BYTES {
             return Ok(());
         }
         let sorter = self.sorter.take().map_or_else(|| Sorter::create(&self.directory), Ok)?;
         let sorter = self.sorter.insert(sorter);
-        for pending in self.indexes.iter_mut().chain([&mut self.rows]).filter(|it| it.buffer.len() > 0) {
+        for pending in
+            self.indexes.iter_mut().chain([&mut self.rows, &mut self.pieces]).filter(|it| it.buffer.len() > 0)
+        {
             self.progress.collected.fetch_add(pending.buffer.len(), Relaxed);
             pending.spilled.push(sorter.spill(&mut pending.buffer)?);
         }

@@ -8,6 +8,8 @@ use super::before_images::{self, Replaced};
 use super::definition::IndexId;
 use super::record::{Bytes, Record, join_entry};
 use super::row_count::RowCount;
+use super::value_stats::ValueStats;
+use super::view::OpenViews;
 use crate::base::ids::Lsn;
 use crate::values::inline_key::{INLINE_BYTES, InlineKey};
 
@@ -55,6 +57,9 @@ pub struct Memtable {
     pub copied_lsn: Option<Lsn>,
     /// What the runs have for some keys of `rows`.
     replaced: Replaced,
+    /// It covers all rows that the table has had, also those in the runs.
+    pub value_stats: ValueStats,
+    pub views: OpenViews,
 }
 
 impl Memtable {
@@ -73,7 +78,7 @@ impl Memtable {
     /// Lets merges drop the old versions that no snapshot from `horizon_lsn` on needs. Returns true if there are any.
     pub fn release_old_versions(&mut self, horizon_lsn: Lsn) -> bool {
         let last_lsn = self.old_versions.lsn;
-        self.min_lsn = self.min_lsn.max(horizon_lsn.min(last_lsn));
+        self.min_lsn = self.min_lsn.max(self.limit_horizon(horizon_lsn).min(last_lsn));
         if last_lsn <= self.min_lsn {
             self.old_versions = OldVersions::default();
         }
@@ -90,6 +95,7 @@ impl Memtable {
 
     /// Adds the newest version of a row, and drops those that no snapshot at or after `horizon_lsn` sees.
     pub fn insert(&mut self, key: &[u8], version: Version, horizon_lsn: Lsn) {
+        let horizon_lsn = self.limit_horizon(horizon_lsn);
         self.size_bytes += estimate_bytes(key, &version);
         visit_entries(&self.shapes, key, &version, |id, entry| *self.indexes[id].entry(entry).or_default() += 1);
         let versions = self.rows.entry(InlineKey::concat(&[key])).or_insert_with(|| Vec::with_capacity(1));

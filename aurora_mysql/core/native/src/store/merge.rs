@@ -183,7 +183,7 @@ impl Store {
         let (is_loading, unbuilt) = (table.data.is_loading.load(SeqCst), table.unbuilt.read().unwrap().clone());
         let (horizon_lsn, file_bytes) = (table.data.memtable.read().unwrap().min_lsn, self.file.choose_file_bytes());
         let trees = table.data.trees.get();
-        for index in table.definition.list_index_ids() {
+        for index in table.definition.list_tree_ids() {
             let is_complete = !is_loading && !unbuilt.contains(&index);
             visit(index, trees.get(index), Conditions { horizon_lsn, file_bytes, is_complete });
         }

@@ -7,6 +7,7 @@
 //! Only a save makes the file's state durable (`save.rs`). The next process continues from the last one.
 
 pub mod before_images;
+pub mod column_scan;
 pub mod definition;
 pub mod entry_buffer;
 mod entry_codec;
@@ -14,6 +15,7 @@ mod estimates;
 mod flush;
 pub mod index_check;
 pub mod load;
+mod long_rows;
 mod memtable;
 mod merge;
 #[cfg(test)]
@@ -30,6 +32,10 @@ mod sharing_test;
 mod sorter;
 mod table;
 mod trees;
+pub mod value_stats;
+pub mod view;
+#[cfg(test)]
+mod view_test;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::SeqCst};
@@ -38,8 +44,9 @@ use std::time::Instant;
 
 use parking_lot::FairMutex;
 
-use crate::base::error::Result;
+use crate::base::error::{Error, Result};
 use crate::base::ids::Lsn;
+use crate::runs::NEWEST;
 use crate::runs::cipher::Secret;
 use crate::runs::disk::Disk;
 use crate::runs::local_file::LocalFile;
@@ -51,6 +58,7 @@ use record::{Record, Schema, Write};
 use save::{Position, SavedFiles};
 use table::define_first;
 pub use table::{Table, TableSnapshot};
+use trees::Trees;
 
 pub struct Store {
     /// Held by a flush, and by whatever must not see one half done. It is fair, so a bulk write can't starve the others.
@@ -121,6 +129,35 @@ impl Store {
         Ok(self.register(table.replace(Definition::new(schema, history)?, lsn)))
     }
 
+    /// Returns a second table that begins with the rows of `table`, as `redefine` would show them, without any I/O.
+    ///
+    /// The two share the files that they have now. `table` must get no commit during the call.
+    pub fn fork(&self, table: &Table, schema: Schema, history: History, lsn: Lsn) -> Result<Arc<Table>> {
+        let fork = Table::new(self.next_table_id.fetch_add(1, SeqCst), Definition::new(schema, history)?, false);
+        // A flush publishes its runs before it trims the memtable, so the trees must be taken last.
+        let recent = table.list_recent(NEWEST, NEWEST);
+        let trees = Trees::clone(&table.data.trees.get());
+        if !table.is_current() {
+            return Err(Error::Unstorable("its rows have left the store"));
+        }
+        let writes = recent.into_iter().map(|(key, version)| ((*key).into(), version.record)).collect();
+        Ok(self.add_copy(fork, &trees, writes, lsn))
+    }
+
+    /// Fills an empty table with trees and recent records that have no commit after `copied_lsn`, and registers it.
+    fn add_copy(&self, table: Table, trees: &Trees, recent: Vec<Write>, copied_lsn: Lsn) -> Arc<Table> {
+        // The runs may have kept old versions, but for the snapshots of another table or process.
+        let runs = trees.0.values().flat_map(|tree| &tree.runs);
+        table.raise_min_lsn(runs.map(|run| run.find_last_lsn()).max().unwrap_or_default());
+        table.data.trees.change(|own| own.clone_from(trees));
+        table.data.memtable.write().unwrap().copied_lsn = Some(copied_lsn);
+        table.note_placement();
+        let table = self.register(table);
+        self.apply(&table, recent, Replaced::new(), Lsn(0), Lsn(0));
+        self.request_merge(&table);
+        table
+    }
+
     fn register(&self, table: Table) -> Arc<Table> {
         let table = Arc::new(table);
         self.tables.lock().unwrap().insert(table.data.id, table.clone());
@@ -142,6 +179,7 @@ impl Store {
                 memtable.add_replaced(replaced, lsn);
                 for (key, record) in writes {
                     table.note_record(Record(&record));
+                    memtable.value_stats.add_record(&table.definition, Record(&record));
                     memtable.insert(&key, Version { lsn, record }, horizon_lsn);
                 }
             }

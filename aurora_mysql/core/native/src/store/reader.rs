@@ -18,7 +18,7 @@ use crate::base::error::{Error, Result};
 use crate::base::ids::Lsn;
 use crate::runs::page_waits::{self, Waits, fetch_together};
 use crate::runs::tree::Tree;
-use crate::values::key;
+use crate::values::{MAX_ROW_BYTES, key};
 
 /// A reader declines beyond this limit, because flushes wait while it is open.
 const MAX_ENTRIES: usize = 200_000;
@@ -119,7 +119,11 @@ impl Store {
     /// Leaves the snapshots before `lsn` to DuckDB if the runs keep versions for them, so that merges can drop tombstones.
     #[cold]
     fn drop_old_versions(&self, table: &Table, lsn: Lsn) {
-        table.data.memtable.write().unwrap().release_old_versions(lsn);
+        let mut memtable = table.data.memtable.write().unwrap();
+        let until_lsn = lsn.min(memtable.old_versions.lsn);
+        memtable.retire(until_lsn, &table.data.trees);
+        memtable.release_old_versions(lsn);
+        drop(memtable);
         self.request_merge(table);
     }
 }
@@ -176,13 +180,14 @@ impl Reader<'_> {
         schema.is_ambiguous(self.number) || schema.is_ambiguous(self.wanted)
     }
 
-    /// Passes an entry's encoded row to `accept`.
+    /// Passes an entry's encoded row to `accept`. A long row would occupy the thread, so it is left to a `View`.
     pub fn read_row<T>(&self, entry: &Entry, accept: impl FnOnce(&[u8]) -> T) -> Read<T> {
         if let Content::Row(row) = entry.content {
             return Ok(accept(row));
         }
         self.read_record(entry, |record| {
-            self.definition.read_row(record, &mut self.scratch.borrow_mut()).map(accept).ok_or(Stop::Declined)
+            let row = record.row().filter(|row| row.len() <= MAX_ROW_BYTES).ok_or(Stop::Declined)?;
+            Ok(accept(self.definition.convert_row(record.shape(), row, &mut self.scratch.borrow_mut())))
         })
     }
 

@@ -4,10 +4,12 @@
 //! them only if they can't be computed cheaply from its row. A commit need not read the old row in either case, because the
 //! flush finds the outdated entries from the record that it replaces (see also `before_images.rs`).
 //!
-//! Layout: flags, the shape (see `definition.rs`), the number of index keys, each key after its 16-bit length, and the encoded row.
-//! For an inverted index, `KEY_LIST` and a 32-bit length take the place of that length, and such keys follow in order.
+//! Layout: three bytes with the flags and the shape (see `definition.rs`), the number of index keys, each key after its
+//! length, and the encoded row. A length has 16 bits, or is `LONG_KEY` and 32 bits. For an inverted index, `KEY_LIST` and
+//! 32 bits give the size of its keys, which follow in order. The file *abridges* a long row (see `long_rows.rs`).
 
 use std::borrow::Cow;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
@@ -20,8 +22,16 @@ use crate::values::key::{self, MAX_SORT_KEY_BYTES};
 use crate::values::{Kind, MAX_ROW_BYTES, Value, Values};
 
 const DELETED: u8 = 1;
-const OVERSIZED: u8 = 2;
+const ABRIDGED: u8 = 2;
+const FLAG_BITS: u32 = 2;
+const HEADER_BYTES: usize = 4;
+pub const MAX_SHAPES: usize = 1 << (24 - FLAG_BITS);
 const KEY_LIST: u16 = u16::MAX;
+const LONG_KEY: u16 = u16::MAX - 1;
+/// An `EntryBuffer` has offsets of 32 bits.
+const MAX_RECORD_BYTES: usize = 3 << 30;
+/// An abridged row has the length of a longer string in place of that string.
+const MAX_KEPT_VALUE_BYTES: usize = 256;
 
 pub type Bytes = Arc<[u8]>;
 
@@ -31,56 +41,116 @@ pub type Write = (Bytes, Bytes);
 #[derive(Clone, Copy)]
 pub struct Record<'a>(pub &'a [u8]);
 
-impl<'a> Record<'a> {
-    pub const TOMBSTONE: Record<'static> = Record(&[DELETED, 0, 0]);
+fn make_header(shape: usize, key_count: u8) -> [u8; HEADER_BYTES] {
+    ((shape as u32) << FLAG_BITS | u32::from(key_count) << 24).to_le_bytes()
+}
 
-    pub fn without_keys(shape: u8, row: &[u8]) -> Bytes {
-        [0, shape, 0].iter().chain(row).copied().collect()
+impl<'a> Record<'a> {
+    pub const TOMBSTONE: Record<'static> = Record(&[DELETED, 0, 0, 0]);
+
+    pub fn without_keys(shape: usize, row: &[u8]) -> Bytes {
+        make_header(shape, 0).iter().chain(row).copied().collect()
     }
 
     pub fn is_deleted(self) -> bool {
         self.0[0] & DELETED != 0
     }
 
-    pub fn is_oversized(self) -> bool {
-        self.0[0] & OVERSIZED != 0
+    pub fn is_abridged(self) -> bool {
+        self.0[0] & ABRIDGED != 0
     }
 
-    /// Returns the record without its index keys, unless it lacks the row from which they follow.
+    /// Returns the size of the row if the file abridges it, and otherwise 0.
+    #[inline]
+    pub fn measure_long_row(self) -> usize {
+        if self.is_abridged() {
+            return u32::from_le_bytes(*self.split().1.first_chunk().expect("an abridged row has its size")) as usize;
+        }
+        let size_bytes = if self.0.len() > MAX_ROW_BYTES { self.split().1.len() } else { 0 };
+        if size_bytes > MAX_ROW_BYTES { size_bytes } else { 0 }
+    }
+
+    /// Returns the record of a long row with its index keys, the row's size, and its short values.
+    pub fn abridge(self, buffer: &'a mut Vec<u8>) -> &'a [u8] {
+        let (head, row) = self.split();
+        head.clone_into(buffer);
+        buffer[0] |= ABRIDGED;
+        buffer.extend((row.len() as u32).to_le_bytes());
+        for value in Values(row) {
+            let size_bytes = value.count_bytes();
+            if size_bytes > MAX_KEPT_VALUE_BYTES { Value::Int(size_bytes as i128) } else { value }.write(buffer);
+        }
+        buffer
+    }
+
+    /// Begins the whole form of an abridged record, to which the caller appends the row.
+    pub fn begin_whole(self, buffer: &mut Vec<u8>) {
+        self.split().0.clone_into(buffer);
+        buffer[0] &= !ABRIDGED;
+    }
+
+    /// Returns the record without its index keys.
     pub fn remove_keys(self, buffer: &'a mut Vec<u8>) -> &'a [u8] {
-        let Some(row) = self.row().filter(|_| self.0[2] > 0) else { return self.0 };
+        if self.count_keys() == 0 {
+            return self.0;
+        }
         buffer.clear();
-        buffer.extend([self.0[0], self.0[1], 0]);
-        buffer.extend_from_slice(row);
+        buffer.extend([self.0[0], self.0[1], self.0[2], 0]);
+        buffer.extend_from_slice(self.split().1);
         buffer
     }
 
     pub fn shape(self) -> usize {
-        self.0[1].into()
+        (u32::from_le_bytes([self.0[0], self.0[1], self.0[2], 0]) >> FLAG_BITS) as usize
+    }
+
+    fn count_keys(self) -> u8 {
+        self.0[HEADER_BYTES - 1]
     }
 
     /// Returns the record's keys in each index of its shape.
     pub fn index_keys(self) -> impl Iterator<Item = IndexKeys<'a>> {
-        let mut rest = &self.0[3..];
-        (0..self.0[2]).map(move |_| IndexKeys(Cow::Borrowed(take_keys(&mut rest))))
+        let mut rest = &self.0[HEADER_BYTES..];
+        (0..self.count_keys()).map(move |_| IndexKeys(Cow::Borrowed(take_keys(&mut rest))))
     }
 
-    /// Returns the encoded row, or `None` if it was too large to store.
+    /// Returns the header with the index keys, and what follows them.
+    #[inline]
+    fn split(self) -> (&'a [u8], &'a [u8]) {
+        let mut rest = &self.0[HEADER_BYTES..];
+        (0..self.count_keys()).for_each(|_| _ = take_keys(&mut rest));
+        self.0.split_at(self.0.len() - rest.len())
+    }
+
+    /// Returns the encoded row, unless it is abridged.
+    #[inline]
     pub fn row(self) -> Option<&'a [u8]> {
-        let mut rest = &self.0[3..];
-        (0..self.0[2]).for_each(|_| _ = take_keys(&mut rest));
-        (!self.is_oversized()).then_some(rest)
+        (!self.is_abridged()).then(|| self.split().1)
+    }
+
+    /// Returns the encoded row, in which an integer stands for each string that an abridged record lacks.
+    #[inline]
+    pub fn get_kept_values(self) -> &'a [u8] {
+        &self.split().1[if self.is_abridged() { size_of::<u32>() } else { 0 }..]
+    }
+}
+
+/// Returns where the content follows the length at the start of `data`.
+#[inline]
+fn locate_framed(data: &[u8]) -> Range<usize> {
+    match u16::from_le_bytes([data[0], data[1]]) {
+        KEY_LIST | LONG_KEY => 6..6 + u32::from_le_bytes([data[2], data[3], data[4], data[5]]) as usize,
+        length => 2..2 + usize::from(length),
     }
 }
 
 /// Removes the keys of one index from the start of `rest`, and returns them, each after its length.
+#[inline]
 fn take_keys<'a>(rest: &mut &'a [u8]) -> &'a [u8] {
-    let (start, length) = match u16::from_le_bytes([rest[0], rest[1]]) {
-        KEY_LIST => (6, u32::from_le_bytes([rest[2], rest[3], rest[4], rest[5]]) as usize),
-        length => (0, 2 + usize::from(length)),
-    };
+    let content = locate_framed(rest);
+    let start = if rest.starts_with(&KEY_LIST.to_le_bytes()) { content.start } else { 0 };
     let keys;
-    (keys, *rest) = rest[start..].split_at(length);
+    (keys, *rest) = rest[start..].split_at(content.end - start);
     keys
 }
 
@@ -91,7 +161,10 @@ pub struct IndexKeys<'a>(Cow<'a, [u8]>);
 impl IndexKeys<'_> {
     pub fn iter(&self) -> impl Iterator<Item = &[u8]> {
         let mut rest = &*self.0;
-        std::iter::from_fn(move || (!rest.is_empty()).then(|| &take_keys(&mut rest)[2..]))
+        std::iter::from_fn(move || {
+            let content = (!rest.is_empty()).then(|| locate_framed(rest))?;
+            rest.split_off(..content.end).map(|framed| &framed[content.start..])
+        })
     }
 
     pub fn contains(&self, key: &[u8]) -> bool {
@@ -101,14 +174,27 @@ impl IndexKeys<'_> {
 
 /// Returns an entry of a secondary index: the index key, the primary key, and the length of the former.
 pub fn join_entry(index_key: &[u8], primary_key: &[u8]) -> InlineKey {
-    InlineKey::concat(&[index_key, primary_key, &(index_key.len() as u16).to_le_bytes()])
+    InlineKey::concat(&[index_key, primary_key, encode_entry_end(index_key, &mut [0; 6])])
+}
+
+/// Returns the length with which an entry ends. That of a long key is big-endian, so it sorts before `key::AFTER_PREFIX`.
+#[inline]
+pub fn encode_entry_end<'a>(index_key: &[u8], buffer: &'a mut [u8; 6]) -> &'a [u8] {
+    let length = index_key.len().min(LONG_KEY.into()) as u16;
+    buffer[..4].copy_from_slice(&(index_key.len() as u32).to_be_bytes());
+    buffer[4..].copy_from_slice(&length.to_le_bytes());
+    &buffer[if length == LONG_KEY { 0 } else { 4 }..]
 }
 
 /// Returns the index key and the primary key of an entry.
 #[inline]
 pub fn split_entry(entry: &[u8]) -> (&[u8], &[u8]) {
     let (keys, length) = entry.split_last_chunk().expect("an index entry ends with a length");
-    keys.split_at(u16::from_le_bytes(*length).into())
+    if u16::from_le_bytes(*length) != LONG_KEY {
+        return keys.split_at(u16::from_le_bytes(*length).into());
+    }
+    let (keys, length) = keys.split_last_chunk().expect("the length of a long key has two parts");
+    keys.split_at(u32::from_be_bytes(*length) as usize)
 }
 
 /// Describes the input rows of a table. Values after the first `width` occur only in keys, such as collation keys.
@@ -257,16 +343,16 @@ impl Schema {
     }
 
     /// Appends a row's primary key and then its record, and returns the length of the key.
-    pub fn encode(&self, values: &[Value], shape: u8, out: &mut Vec<u8>) -> Result<usize> {
+    pub fn encode(&self, values: &[Value], shape: usize, out: &mut Vec<u8>) -> Result<usize> {
         if values.len() != self.kinds.len() {
             return Err(Error::Unstorable("a row has the wrong number of columns"));
         }
         let pick = |index: usize| self.indexes[index].iter().map(|part| values[part.position]);
         let key_start = out.len();
         self.append_key(out, 0, pick(0))?;
-        let (key_bytes, flags_at) = (measure_key(&out[key_start..])?, out.len());
+        let key_bytes = out.len() - key_start;
         let count = u8::try_from(self.indexes.len() - 1).map_err(|_| Error::Unstorable("it has too many indexes"))?;
-        out.extend([0, shape, count]);
+        out.extend(make_header(shape, count));
         for index in 1..self.indexes.len() {
             let Some(splitter) = self.get_splitter(index) else {
                 append_framed(out, |out| self.append_key(out, index, pick(index)))?;
@@ -278,20 +364,12 @@ impl Schema {
             let length = u32::try_from(out.len() - start).map_err(|_| Error::Unstorable("a row has too many keys"))?;
             out[start - 4..start].copy_from_slice(&length.to_le_bytes());
         }
-        let (start, row) = (out.len(), &values[..self.width]);
-        let has_huge_strings = row.iter().map(Value::count_bytes).sum::<usize>() > MAX_ROW_BYTES;
-        row.iter().filter(|_| !has_huge_strings).for_each(|value| value.write(out));
-        if has_huge_strings || out.len() - start > MAX_ROW_BYTES {
-            out.truncate(start);
-            out[flags_at] |= OVERSIZED;
+        values[..self.width].iter().for_each(|value| value.write(out));
+        if out.len() - key_start > MAX_RECORD_BYTES {
+            return Err(Error::Unstorable("a row and its keys take more than 3 GiB"));
         }
-        Ok(key_bytes.into())
+        Ok(key_bytes)
     }
-}
-
-fn measure_key(key: &[u8]) -> Result<u16> {
-    let length = u16::try_from(key.len()).ok().filter(|&length| length != KEY_LIST);
-    length.ok_or(Error::Unstorable("a key is longer than 64 KiB"))
 }
 
 /// Appends the key that `write` appends, after its length.
@@ -299,7 +377,11 @@ fn append_framed(out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>) -> Result<(
     out.extend([0, 0]);
     let start = out.len();
     write(out)?;
-    let length = measure_key(&out[start..])?;
-    out[start - 2..start].copy_from_slice(&length.to_le_bytes());
+    let length = out.len() - start;
+    out[start - 2..start].copy_from_slice(&(length.min(LONG_KEY.into()) as u16).to_le_bytes());
+    if length >= LONG_KEY.into() {
+        let length = u32::try_from(length).map_err(|_| Error::Unstorable("a key is longer than 4 GiB"))?;
+        out.splice(start..start, length.to_le_bytes());
+    }
     Ok(())
 }

@@ -10,9 +10,9 @@ use std::sync::{Arc, Mutex, Once, Weak};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::before_images::Replaced;
 use super::definition::{Definition, History, IndexId};
-use super::record::Schema;
+use super::long_rows::{get_row_key, split_into_pieces};
+use super::record::{Bytes, Schema};
 use super::trees::Trees;
 use super::{Store, Table};
 use crate::base::error::{Error, Result};
@@ -48,7 +48,7 @@ struct Manifest {
     volume: String,
     position: Position,
     tables: Vec<StoredTable>,
-    /// A run of the memtables' records, under their tables' numbers and their primary keys.
+    /// A run of the pieces of the memtables' records, under their tables' numbers, their primary keys and their own numbers.
     recent: StoredFiles,
     /// The segments of the disk cache.
     cached: Vec<Location>,
@@ -145,7 +145,10 @@ impl Store {
         let mut writer = RunWriter::for_manifest(self.file.clone());
         for ((table, _), versions) in tables.iter().zip(recent) {
             for (key, version) in versions {
-                writer.push(&[&table.data.id.to_be_bytes(), &*key].concat(), OLDEST, Some(&version.record), false)?;
+                let key = [&table.data.id.to_be_bytes(), &*key].concat();
+                for (key, piece) in split_into_pieces(&key, &version.record) {
+                    writer.push(&key, OLDEST, Some(piece), false)?;
+                }
             }
         }
         let recent = writer.take_files()?.iter().map(&mut describe).collect();
@@ -226,25 +229,22 @@ impl Store {
 
     /// Opens a saved table. `finish_load` must say which snapshots may read it.
     pub fn open_table(&self, saved: &SavedTable, schema: Schema) -> Result<Arc<Table>> {
-        let (start, end, mut writes) = (saved.id.to_be_bytes(), (saved.id + 1).to_be_bytes(), Vec::new());
+        let (start, end) = (saved.id.to_be_bytes(), (saved.id + 1).to_be_bytes());
+        let mut records = Vec::<(Bytes, Vec<u8>)>::new();
         let walk = Walk { range: &start..&end, backwards: false, lsn: NEWEST, access: Access::Bypass };
-        let visit = |key: &[u8], record: Option<&[u8]>| {
-            writes.extend(record.map(|record| (key[start.len()..].into(), record.into())));
+        let visit = |key: &[u8], piece: Option<&[u8]>| {
+            let (key, piece) = (get_row_key(&key[start.len()..]), piece.unwrap_or_default());
+            match records.last_mut() {
+                Some((last_key, record)) if **last_key == *key => record.extend_from_slice(piece),
+                _ => records.push((key.into(), piece.into())),
+            }
             Result::Ok(true)
         };
         run_with(Waits::ForOneFetch, || saved.recent.walk(&walk, visit)).0?;
         let definition = Definition::new(schema, saved.history.clone())?;
         let table = Table::new(self.next_table_id.fetch_add(1, SeqCst), definition, false);
-        // The snapshots for which the runs have kept old versions have ended with their process.
-        let runs = saved.trees.0.values().flat_map(|tree| &tree.runs);
-        table.raise_min_lsn(runs.map(|run| run.find_last_lsn()).max().unwrap_or_default());
-        table.data.trees.change(|trees| trees.clone_from(&saved.trees));
-        table.data.memtable.write().unwrap().copied_lsn = Some(Lsn(saved.position.lsn));
-        table.note_placement();
-        let table = self.register(table);
-        self.apply(&table, writes, Replaced::new(), Lsn(0), Lsn(0));
-        self.request_merge(&table);
-        Ok(table)
+        let writes = records.into_iter().map(|(key, record)| (key, record.into())).collect();
+        Ok(self.add_copy(table, &saved.trees, writes, Lsn(saved.position.lsn)))
     }
 
     /// Discards the saved state if a panic aborts the process. The state may be the cause, and would then end every later process.
@@ -268,7 +268,7 @@ impl Store {
 
 fn describe_table(table: &Table, note: &[u8], describe: &mut impl FnMut(&Arc<File>) -> StoredFile) -> StoredTable {
     let trees = table.data.trees.get();
-    let runs = table.definition.list_index_ids().flat_map(|id| trees.get(id).runs.iter().map(move |run| (id, run)));
+    let runs = table.definition.list_tree_ids().flat_map(|id| trees.get(id).runs.iter().map(move |run| (id, run)));
     let runs = runs.map(|(id, run)| (id, run.effect, run.files.iter().map(&mut *describe).collect())).collect();
     StoredTable { id: table.data.id, history: table.describe(), note: note.to_vec(), runs }
 }

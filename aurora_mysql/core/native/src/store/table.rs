@@ -12,6 +12,7 @@ use super::estimates::EstimateCache;
 use super::memtable::{Memtable, Version};
 use super::record::{Record, Schema};
 use super::trees::CurrentTrees;
+use super::value_stats::ColumnStats;
 use crate::base::error::Result;
 use crate::base::ids::Lsn;
 use crate::values::inline_key::InlineKey;
@@ -28,7 +29,7 @@ pub struct TableData {
     pub written_at: Mutex<Instant>,
     pub is_loading: AtomicBool,
     pub is_dropped: AtomicBool,
-    has_oversized_rows: AtomicBool,
+    has_long_rows: AtomicBool,
     /// The primary tree had a file that is not on the disk, when the table was opened or last flushed.
     pub has_remote_rows: AtomicBool,
 }
@@ -45,12 +46,14 @@ pub struct Table {
 
 impl Table {
     pub(super) fn new(id: u64, definition: Definition, is_loading: bool) -> Self {
-        let memtable = RwLock::new(Memtable::new(definition.history.list_index_ids()));
+        let mut memtable = Memtable::new(definition.history.list_index_ids());
+        memtable.value_stats.clone_from(&definition.history.value_stats);
+        let memtable = RwLock::new(memtable);
         let (trees, written_at, is_dropped) = (CurrentTrees::default(), Instant::now().into(), false.into());
-        let (is_loading, has_oversized_rows) = (is_loading.into(), definition.history.has_oversized_rows.into());
+        let (is_loading, has_long_rows) = (is_loading.into(), definition.history.has_long_rows.into());
         let has_remote_rows = false.into();
         let data =
-            TableData { id, memtable, trees, written_at, is_loading, is_dropped, has_oversized_rows, has_remote_rows };
+            TableData { id, memtable, trees, written_at, is_loading, is_dropped, has_long_rows, has_remote_rows };
         Self::over(Arc::new(data), definition)
     }
 
@@ -62,8 +65,10 @@ impl Table {
     /// Returns the next definition of the same rows, which snapshots from `lsn` on may read.
     pub(super) fn replace(&self, definition: Definition, lsn: Lsn) -> Self {
         self.is_replaced.store(true, SeqCst);
-        self.data.memtable.write().unwrap().set_shapes(definition.history.list_index_ids());
-        self.raise_min_lsn(lsn);
+        let memtable = &mut *self.data.memtable.write().unwrap();
+        memtable.set_shapes(definition.history.list_index_ids());
+        memtable.value_stats.merge(&definition.history.value_stats);
+        memtable.retire(lsn, &self.data.trees);
         Self::over(self.data.clone(), definition)
     }
 
@@ -75,21 +80,32 @@ impl Table {
     pub fn describe(&self) -> History {
         let mut history = self.definition.history.clone();
         history.unbuilt.clone_from(&self.unbuilt.read().unwrap());
-        history.has_oversized_rows = self.has_oversized_rows();
+        history.has_long_rows = self.has_long_rows();
+        history.value_stats.clone_from(&self.data.memtable.read().unwrap().value_stats);
         let ambiguous = (1..self.schema().indexes.len()).filter(|&number| self.schema().is_ambiguous(number));
         history.ambiguous = ambiguous.map(|number| self.definition.get_index_id(number)).collect();
         history
     }
 
-    /// Returns true if the table has had a row that was too large to store.
-    pub fn has_oversized_rows(&self) -> bool {
-        self.data.has_oversized_rows.load(SeqCst)
+    /// Returns true if the table has had a row that is stored in pieces.
+    pub fn has_long_rows(&self) -> bool {
+        self.data.has_long_rows.load(SeqCst)
     }
 
     pub(super) fn note_record(&self, record: Record) {
-        if record.is_oversized() {
-            self.data.has_oversized_rows.store(true, SeqCst);
+        if record.measure_long_row() > 0 {
+            self.data.has_long_rows.store(true, SeqCst);
         }
+    }
+
+    pub fn get_value_stats_version(&self) -> u64 {
+        self.data.memtable.read().unwrap().value_stats.version
+    }
+
+    /// Returns the stats of each column.
+    pub fn list_value_stats(&self) -> Vec<ColumnStats> {
+        let stats = &self.data.memtable.read().unwrap().value_stats;
+        self.definition.get_column_ids(self.definition.shape()).iter().map(|&id| stats.get(id)).collect()
     }
 
     pub fn is_built(&self, number: usize) -> bool {
@@ -118,8 +134,7 @@ impl Table {
     }
 
     pub(super) fn raise_min_lsn(&self, lsn: Lsn) {
-        let mut memtable = self.data.memtable.write().unwrap();
-        memtable.min_lsn = memtable.min_lsn.max(lsn);
+        self.data.memtable.write().unwrap().retire(lsn, &self.data.trees);
     }
 
     /// Returns the memtable's versions that the snapshots from `first_lsn` to `last_lsn` see, by key and then by LSN.

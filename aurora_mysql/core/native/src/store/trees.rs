@@ -1,10 +1,11 @@
-//! The trees of a table: one for each index.
+//! The trees of a table: one for each index, and one for the pieces of long rows.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, RwLock, Weak};
 use std::time::Duration;
 
 use super::definition::IndexId;
+use super::long_rows::PIECES;
 use crate::runs::file::FilterKind;
 use crate::runs::tree::Tree;
 
@@ -12,7 +13,7 @@ const READER_POLL: Duration = Duration::from_micros(200);
 
 /// Secondary indexes are mostly searched by their first column.
 pub fn choose_filter_kind(id: IndexId) -> FilterKind {
-    if id == 0 { FilterKind::WholeKey } else { FilterKind::FirstColumn }
+    if id == 0 || id == PIECES { FilterKind::WholeKey } else { FilterKind::FirstColumn }
 }
 
 #[derive(Clone, Default)]

@@ -70,6 +70,7 @@ pub struct ArrayBuilder {
 }
 
 impl ArrayBuilder {
+    /// `rows` is the expected number of values.
     pub fn new(kind: ArrowType, rows: usize) -> Self {
         let has_offsets = matches!(kind, ArrowType::String | ArrowType::Binary | ArrowType::Bignum);
         let mut fixed = Vec::with_capacity(8 * rows + 4);
@@ -81,6 +82,9 @@ impl ArrayBuilder {
     /// Appends a value. Returns `None` if it doesn't fit the type.
     #[inline(always)]
     pub fn push(&mut self, value: Value) -> Option<()> {
+        if self.rows / 8 == self.validity.len() {
+            self.validity.push(0xff);
+        }
         if value.is_null() {
             self.validity[self.rows / 8] &= !(1 << (self.rows % 8));
         }

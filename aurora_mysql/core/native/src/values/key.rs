@@ -12,7 +12,7 @@ use crate::collation::Collation;
 pub const MAX_SORT_KEY_BYTES: usize = 512;
 /// No encoded value starts with this byte, so `prefix + END` sorts after every key that starts with `prefix`.
 pub const END: u8 = 0xff;
-/// Sorts after all that follows a prefix of an entry, even the two bytes of length after the whole primary key.
+/// Sorts after all that follows a prefix of an entry, even the length after the whole primary key.
 pub const AFTER_PREFIX: [u8; 3] = [END; 3];
 /// `prefix + AFTER_NULL` sorts after the keys that continue with NULL, and before all other continuations.
 pub const AFTER_NULL: u8 = NULL + 1;

@@ -16,8 +16,8 @@ pub mod zone;
 
 use bumpalo::Bump;
 
-/// The store keeps only the keys of a larger row, and DuckDB serves the row.
-pub const MAX_ROW_BYTES: usize = 1 << 20;
+/// The store keeps a longer row in pieces, which the threads that serve sessions don't read.
+pub const MAX_ROW_BYTES: usize = if cfg!(test) { 1 << 10 } else { 1 << 20 };
 pub const DAY_US: i64 = 86_400_000_000;
 /// The days from 0001-01-01 to 9999-12-31, counted from 1970-01-01. Other days stand for MySQL's zero dates.
 pub const CALENDAR_DAYS: std::ops::RangeInclusive<i64> = -719_162..=2_932_896;

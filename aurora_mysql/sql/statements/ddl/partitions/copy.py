@@ -28,6 +28,7 @@ from aurora_mysql.sql.statements.ddl.rows import batches
 from aurora_mysql.sql.statements.ddl.rows.evaluation import evaluate
 from aurora_mysql.sql.statements.ddl.rows.online import process_rows
 from aurora_mysql.sql.statements.ddl.rows.rebuild import Rebuild
+from aurora_mysql.sql.statements.ddl.rows.table_scan import open_scan
 
 #: Up to this many batches are deleted or moved under the table's lock, which takes under a second.
 _MAX_LOCKED_BATCHES = 5
@@ -136,7 +137,7 @@ async def _take_other_rows(run: DdlRun, split: _Split, receiver: _Copy, conditio
         raise mysql_error(ER.ROW_DOES_NOT_MATCH_PARTITION)
     await receiver.begin()
     await split.begin()
-    async with batches.open_scan(run, receiver.old, is_ordered=False) as scan:
+    async with open_scan(run, receiver.old, is_ordered=False) as scan:
         while (batch := await scan.read()) is not None:
             await split.keep(batch)
 

@@ -110,7 +110,7 @@ async def _find_free_key(run: DdlRun, table: Table) -> int:
     """Return a hidden key above the stored ones, or 0 if the table has none."""
     if HIDDEN_KEY not in table.position:
         return 0
-    return 1 + int((await query(run, f"SELECT max({HIDDEN_KEY}) FROM vol.main.{table.physical_name}"))[0][0] or 0)
+    return 1 + int((await query(run, table, f"SELECT max({HIDDEN_KEY}) FROM {table.physical_name}"))[0][0] or 0)
 
 
 def _replace_rows(

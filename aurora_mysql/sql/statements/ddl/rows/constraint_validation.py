@@ -85,12 +85,19 @@ def _build_key_sql(table: Table, index: Index, part: IndexPart) -> str:
     return key_expression(table, column, value) if needs_collation_key(column) else value
 
 
+def list_new_parents(catalog: Catalog, altered: AlteredTable) -> list[Table]:
+    """Return the other tables that :func:`refuse_orphans` reads."""
+    table = altered.table
+    parents = (find_parent(table, fk, catalog) for fk in table.foreign_keys if fk.name in altered.new_foreign_keys)
+    return [parent for parent in parents if parent is not None and parent is not table]
+
+
 def refuse_orphans(cursor: duckdb.DuckDBPyConnection, catalog: Catalog, altered: AlteredTable, source: str) -> None:
     """Raise 1452 if a row of the relation `source` has no parent under a new foreign key."""
     table = altered.table
     for fk in table.foreign_keys:
         if fk.name in altered.new_foreign_keys and (parent := find_parent(table, fk, catalog)) is not None:
-            parents = source if parent is table else f"vol.main.{parent.physical_name}"
+            parents = source if parent is table else parent.physical_name
             if cursor.execute(_build_orphan_query(table, fk, source, parents)).fetchall():
                 raise mysql_error(ER.NO_REFERENCED_ROW_2, format_foreign_key(table, fk))
 

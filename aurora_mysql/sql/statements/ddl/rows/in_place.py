@@ -86,7 +86,7 @@ def build_relation(altered: AlteredTable, get_added_value: Callable[[Column], St
             continue
         for prefix in ("", COLLATION_KEY_PREFIX) if column in keyed else ("",):
             items.append(f"t.{quote(prefix + source.name)} AS {quote(prefix + column.name)}")
-    return f"(SELECT {', '.join(items)} FROM vol.main.{altered.old.physical_name} t)"
+    return f"(SELECT {', '.join(items)} FROM {altered.old.physical_name} t)"
 
 
 def _format_literal(value: Value, column: Column) -> str:

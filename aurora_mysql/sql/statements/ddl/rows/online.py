@@ -18,6 +18,7 @@ from aurora_mysql.sql.statements.ddl.plan import DdlRun
 from aurora_mysql.sql.statements.ddl.rows import batches
 from aurora_mysql.sql.statements.ddl.rows.pacing import Pacer, Rounds
 from aurora_mysql.sql.statements.ddl.rows.rebuild import Rebuild, Validation
+from aurora_mysql.sql.statements.ddl.rows.table_scan import open_scan
 
 logger = logging.getLogger(__name__)
 
@@ -47,7 +48,7 @@ async def process_rows(run: DdlRun, turn: AlterTurn, work: Validation, row_count
 
 
 async def _scan(run: DdlRun, work: Validation, log: ChangeLog, *, is_ordered: bool) -> None:
-    async with batches.open_scan(run, work.old, is_ordered=is_ordered) as scan:
+    async with open_scan(run, work.old, is_ordered=is_ordered) as scan:
         log.discard_up_to(scan.lsn)
         pacer = Pacer(run.engine)
         while (batch := await scan.read()) is not None:

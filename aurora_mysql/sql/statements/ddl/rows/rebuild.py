@@ -20,12 +20,14 @@ from aurora_mysql.catalog.model import HIDDEN_KEY, Index, Table
 from aurora_mysql.engine.change_log import NetRows
 from aurora_mysql.engine.rows.changes import insertion
 from aurora_mysql.engine.rowstore.load_policy import Coverage
+from aurora_mysql.engine.transaction.run_reads import select_for_runs
 from aurora_mysql.redo.record import Row, TableChange
 from aurora_mysql.sql.statements.ddl.altered_table import AlteredTable
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
 from aurora_mysql.sql.statements.ddl.rows import batches
 from aurora_mysql.sql.statements.ddl.rows.classification import list_unproved_indexes, numbers_rows
 from aurora_mysql.sql.statements.ddl.rows.constraint_validation import (
+    list_new_parents,
     refuse_duplicates,
     refuse_orphans,
     select_checks_to_validate,
@@ -35,6 +37,8 @@ from aurora_mysql.sql.statements.ddl.rows.duplicate_lookup import prove_unique
 from aurora_mysql.sql.statements.ddl.rows.evaluation import validate_checks
 from aurora_mysql.sql.statements.ddl.rows.hidden_table import HiddenTable
 from aurora_mysql.sql.statements.ddl.rows.in_place import alter_in_place, build_relation
+
+_RowQuery = Callable[[duckdb.DuckDBPyConnection, str], None]
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +68,8 @@ class Validation:
         self.needs_order = False
         #: Whether rows with different old keys are known to have different new keys.
         self.keeps_keys = True
+        #: The new storage may have several rows with one key, which only its columnar copy shows.
+        self._may_repeat_keys = False
 
     @property
     def batch_rows(self) -> int:
@@ -130,10 +136,14 @@ class Validation:
         if indexes:
             await self._query_rows(lambda cursor, relation: refuse_duplicates(cursor, self._new, indexes, relation))
 
-    async def _query_rows(self, work: Callable[[duckdb.DuckDBPyConnection, str], None]) -> None:
-        """Call `work` with a relation that has all rows in the new columns."""
-        await self._run.engine.apply_queue.wait(self._run.engine.visible_lsn, [self._get_storage()])
-        await batches.run_on_column_store(self._run, lambda cursor: work(cursor, self._get_relation()))
+    async def _query_rows(self, work: _RowQuery, others: Sequence[Table] = ()) -> None:
+        """Call `work` with a relation that has all rows in the new columns. It may also read the `others`."""
+        await batches.read_tables(
+            self._run,
+            lambda cursor: work(cursor, self._get_relation()),
+            [self._get_storage(), *others],
+            requires_copy=self._may_repeat_keys,
+        )
 
     def _get_relation(self) -> str:
         return build_relation(self._altered, self._converter.get_added_value)
@@ -164,15 +174,16 @@ class Validation:
             counted, highest = new.auto_increment_column or new.column(HIDDEN_KEY), 0
             if counted is not None and not await batches.is_unwritten(run, self.old):
                 sql = f"SELECT max({quote(counted.name)}) FROM {self._get_relation()}"
-                ((highest,),) = await batches.query(run, sql)
+                ((highest,),) = await batches.query(run, self.old, sql)
             new = replace(new, auto_increment=self._converter.compute_counter(round(highest or 0)))
         return Outcome(new, statements)
 
     async def _refuse_orphans(self) -> None:
         run = self._run
         if run.foreign_key_checks and self._altered.new_foreign_keys:
-            await run.engine.apply_queue.wait(run.engine.visible_lsn)  # for the parents
-            await self._query_rows(lambda cursor, rows: refuse_orphans(cursor, run.catalog, self._altered, rows))
+            catalog, altered = run.catalog, self._altered
+            parents = list_new_parents(catalog, altered)
+            await self._query_rows(lambda cursor, rows: refuse_orphans(cursor, catalog, altered, rows), parents)
 
     def _assign_id(self, table_id: int) -> Table:
         new, column = self._new.with_new_storage(table_id), self._new.auto_increment_column
@@ -222,11 +233,23 @@ class Rebuild(Validation):
                 return converted
             await self._hidden.create(self._new)
             await self._insert(self._only_batch)
-        if not self.keeps_keys and (key := self._new.key_index) is not None:
-            # The row store keeps only one of the rows that share a key, so it is asked before it gets them.
-            self._were_keys_free = await super()._prove_unique(key, converted, are_stored=False)
         await self._insert(converted)
         return converted
+
+    async def _check_new_keys(self, key: Index, batch: pa.Table) -> None:
+        """The row store keeps only one of the rows that share a key, so it is asked before it gets them."""
+
+        def check(cursor: duckdb.DuckDBPyConnection, stored: str) -> None:
+            with batches.register(cursor, self._new, batch) as added:
+                refuse_duplicates(cursor, self._new, [key], f"(FROM {stored} UNION ALL FROM {added})", added)
+
+        with batches.begin_reading(self._run) as tx:
+            scans_runs = bool(await select_for_runs(tx, [self._get_storage()]))
+        self._were_keys_free = await super()._prove_unique(key, batch, are_stored=False)
+        if scans_runs and not self._were_keys_free:
+            await self._query_rows(check)
+            self._were_keys_free = True
+        self._may_repeat_keys |= not self._were_keys_free
 
     async def _prove_unique(self, index: Index, converted: pa.Table, *, are_stored: bool = True) -> bool:
         if index is self._new.key_index:
@@ -237,6 +260,8 @@ class Rebuild(Validation):
         await self._hidden.wait_for_row_store()
 
     async def _insert(self, batch: pa.Table) -> None:
+        if not self.keeps_keys and (key := self._new.key_index) is not None:
+            await self._check_new_keys(key, batch)
         rows = await asyncio.to_thread(batches.to_logged_rows, self._new, batch)
         await self._hidden.write(inserts=rows, replaces=self._replaces)
 
@@ -265,15 +290,15 @@ class Rebuild(Validation):
         unique = [index for index in self._new.indexes if index.declared_unique]
         await self._refuse_duplicates([one for one in unique if one in self._indexes or not has_distinct_key(one)])
 
-    async def _query_rows(self, work: Callable[[duckdb.DuckDBPyConnection, str], None]) -> None:
+    async def _query_rows(self, work: _RowQuery, others: Sequence[Table] = ()) -> None:
         def query_batch(cursor: duckdb.DuckDBPyConnection) -> None:
             with batches.register(cursor, self._new, self._only_batch) as relation:
                 work(cursor, relation)
 
         if self._hidden.table is not None:
-            await super()._query_rows(work)
+            await super()._query_rows(work, others)
         elif self._only_batch.num_rows:
-            await batches.run_on_column_store(self._run, query_batch)
+            await batches.read_tables(self._run, query_batch, others)
 
     def _get_storage(self) -> Table:
         assert self._hidden.table is not None
@@ -283,7 +308,7 @@ class Rebuild(Validation):
         return list(index.columns)
 
     def _get_relation(self) -> str:
-        return f"vol.main.{self._get_storage().physical_name}"
+        return self._get_storage().physical_name
 
     def start_warming(self) -> Callable[[], bool]:
         return self._run.engine.row_store.prepare_successor(self.old, self._get_storage())
