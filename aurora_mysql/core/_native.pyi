@@ -1071,7 +1071,7 @@ class Table:
 
 @final
 class RunView:
-    """Keeps a table's rows as of an LSN while it or one of its scans exists. Reads block, and release the GIL."""
+    """Keeps a table's rows as of an LSN until it is closed. Reads block, and release the GIL."""
 
     #: All files of the rows are on the disk.
     is_local: bool
@@ -1079,6 +1079,8 @@ class RunView:
     @staticmethod
     def open(table: Table, lsn: Lsn) -> RunView | None:
         """Return None if `lsn` is too old for the table."""
+    def close(self) -> None:
+        """Make further reads raise FetchError, also those of its scans."""
     def scan(self, index: int, ranges: Sequence[tuple[_Row, _Row]]) -> ColumnScan:
         """Prepare to read at least the rows that `Table.scan` would find, in the order of their primary keys."""
 

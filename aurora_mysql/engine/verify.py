@@ -136,7 +136,7 @@ async def _read_row_store(tx: Transaction, stored: TableRows) -> AsyncGenerator[
 
 
 async def find_mismatched_indexes(engine: Engine, ctx: ClientSession, table: Table) -> list[str]:
-    """Return the columns of each index of the row store that lacks an entry or has a wrong one.
+    """Return a message for each index of the row store that lacks an entry or has a wrong one, and for wrong rows.
 
     Raises:
         MySQLError: 1317 if the statement is killed, or 1030 if the runs can't be read.
@@ -161,4 +161,9 @@ async def find_mismatched_indexes(engine: Engine, ctx: ClientSession, table: Tab
                 engine.row_store.file.on_failure(copy.store, outcome)
             raise convert_fetch_error(outcome)
         numbers = outcome
-    return [", ".join(layout.list_index_columns(number)) for number in numbers]
+    return [
+        f"The row store's index of ({', '.join(layout.list_index_columns(number))}) doesn't match its rows"
+        if number
+        else "The row store's rows don't have the checksums that their commits have led to"
+        for number in numbers
+    ]

@@ -57,7 +57,7 @@ class RunSource:
         self, scans: RunScans, copy: TableCopy, view: RunView, layout: ArrowLayout, session: Interruptible
     ) -> None:
         self._scans, self.copy, self._session, self.layout = scans, copy, session, layout
-        self._view: RunView | None = view
+        self._view, self._is_closed = view, False
         self._native, self._indexes = copy.native, copy.layout.searchable_columns
         self.estimated_rows, self.is_local = max(copy.rows, 1), view.is_local
         self.failure: StoreError | UnstorableError | None = None
@@ -98,14 +98,15 @@ class RunSource:
             raise FileAccessError(error) from error
 
     def _read_parts[Batch: Sized](self, search: Search, read: Callable[[ScanPart], Batch]) -> Generator[Batch]:
-        scans, view = self._scans, self._require_view()
+        self._check_running()
+        scans, view = self._scans, self._view
         pool, max_parts = (scans.local, scans.threads + 1) if self.is_local else (scans.remote, _REMOTE_PARTS)
 
         def call[T](work: Callable[[], T], *, is_local: bool) -> T:
             return work() if is_local else self._wait(scans.remote.submit(work))
 
         scans.count += 1
-        scan = call(lambda: view.scan(search.index, search.ranges), is_local=view.is_local and search.index == 0)
+        scan = call(lambda: view.scan(search.index, search.ranges), is_local=self.is_local and search.index == 0)
         # A lookup or a LIMIT needs only the first part, so the others are read ahead in growing numbers.
         pending: deque[tuple[ScanPart, Future[Batch] | None]] = deque()
         wanted_parts = 1
@@ -118,7 +119,7 @@ class RunSource:
                 batch = read(part) if future is None else self._wait(future)
                 if not part.is_finished:
                     pending.appendleft((part, pool.submit(read, part)))
-                self._require_view()
+                self._check_running()
                 if len(batch):
                     scans.rows += len(batch)
                     yield batch
@@ -156,15 +157,15 @@ class RunSource:
     def _wait[T](self, future: Future[T]) -> T:
         try:
             while not wait([future], _KILL_CHECK_INTERVAL_S).done:
-                self._require_view()
+                self._check_running()
             return future.result()
         finally:
             future.cancel()
 
-    def _require_view(self) -> RunView:
-        if (view := self._view) is None or self._session.kill_query:
+    def _check_running(self) -> None:
+        if self._is_closed or self._session.kill_query:
             raise ScanStoppedError
-        return view
 
     def close(self) -> None:
-        self._view = None
+        self._is_closed = True
+        self._view.close()

@@ -12,6 +12,7 @@ import duckdb
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.columnstore.abandoned_queries import InterruptibleCall
 from aurora_mysql.engine.columnstore.file_errors import convert_file_failure, is_out_of_memory, is_stopped_scan
+from aurora_mysql.engine.columnstore.snapshot import end_cursor
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import ER, StalePlanError, mysql_error
@@ -21,12 +22,17 @@ _LATER = re.compile(r"does not exist|not found in FROM clause|does not have a co
 
 
 async def with_cursor[T](
-    tx: Transaction, work: Callable[[duckdb.DuckDBPyConnection], T], tables: Sequence[Table] | None = None
+    tx: Transaction,
+    work: Callable[[duckdb.DuckDBPyConnection], T],
+    tables: Sequence[Table] | None = None,
+    *,
+    begins_transaction: bool = False,
 ) -> T:
     """Run :func:`call_duckdb` with a cursor that sees all applied commits of `tables`, by default those that `tx` uses.
 
     If DuckDB runs out of memory, `work` is repeated once the applier has made room, and again for as long as it loads
     more index blocks. Then it fails with error 1041, or with 1114 if the disk has no room for it.
+    With `begins_transaction`, `work` leaves a transaction open, which is rolled back where no KILL can interrupt that.
     """
     if deltas := tx.engine.column_store.deltas:
         if tables is None:
@@ -36,7 +42,7 @@ async def with_cursor[T](
     memory, index_bytes = tx.engine.column_store.memory, -1
     while True:
         try:
-            return await _call_with_cursor(tx, work)
+            return await _call_with_cursor(tx, work, begins_transaction)
         except duckdb.Error as error:
             if not is_out_of_memory(error):
                 raise
@@ -46,13 +52,18 @@ async def with_cursor[T](
             index_bytes = memory.index_bytes
 
 
-async def _call_with_cursor[T](tx: Transaction, work: Callable[[duckdb.DuckDBPyConnection], T]) -> T:
+async def _call_with_cursor[T](
+    tx: Transaction, work: Callable[[duckdb.DuckDBPyConnection], T], begins_transaction: bool
+) -> T:
     engine = tx.engine
     cursor = engine.column_store.borrow()
     try:
         return await call_duckdb(tx, cursor, work)
     finally:
-        engine.abandoned_queries.run_when_idle(cursor, partial(engine.column_store.release, cursor))
+        end: Callable[[], object] = partial(engine.column_store.release, cursor)
+        if begins_transaction:
+            end = partial(engine.executor.submit, end_cursor, engine.column_store, cursor)
+        engine.abandoned_queries.run_when_idle(cursor, end)
 
 
 async def call_duckdb[T](

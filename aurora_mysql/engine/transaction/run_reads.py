@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager
+from collections.abc import Callable, Collection, Sequence
+from contextlib import ExitStack
 from functools import partial
 
 import duckdb
@@ -17,6 +17,7 @@ from aurora_mysql.engine.columnstore.file_errors import FileAccessError, ScanSto
 from aurora_mysql.engine.columnstore.snapshot import install_overlay, put_source
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
 from aurora_mysql.engine.keys import Key, project_normalized
+from aurora_mysql.engine.rowstore.key_ranges import FULL_SCAN
 from aurora_mysql.engine.rowstore.page_waits import convert_fetch_error
 from aurora_mysql.engine.rowstore.run_source import RunSource
 from aurora_mysql.engine.rowstore.store_file import NEWEST
@@ -80,19 +81,6 @@ def put_runs(slots: ArrowSlots, source: RunSource) -> str:
     return put_source(slots, source.layout, source)
 
 
-@contextmanager
-def _replacing_tables(slots: ArrowSlots, sources: Mapping[int, RunSource]) -> Iterator[None]:
-    slots.cursor.execute(parse_cached(slots.cursor, "BEGIN"))
-    try:
-        for source in sources.values():
-            install_overlay(slots, source.layout.table, source.layout, {}, source=put_runs(slots, source))
-        yield
-    finally:
-        slots.cursor.abort()
-        slots.cursor.execute(parse_cached(slots.cursor, "ROLLBACK"))
-        slots.clear()
-
-
 async def read_committed_rows[T](
     tx: Transaction, work: Callable[[duckdb.DuckDBPyConnection], T], tables: Sequence[Table]
 ) -> T:
@@ -102,14 +90,18 @@ async def read_committed_rows[T](
     """
 
     def run(cursor: duckdb.DuckDBPyConnection) -> T:
-        with _replacing_tables(tx.engine.column_store.get_slots(cursor), sources):
-            return work(cursor)
+        slots = tx.engine.column_store.get_slots(cursor)
+        cursor.execute(parse_cached(cursor, "BEGIN"))
+        for source in sources.values():
+            install_overlay(slots, source.layout.table, source.layout, {}, source=put_runs(slots, source))
+        return work(cursor)
 
     with ExitStack() as stack:
         if not (sources := open_selected(tx, await select_for_runs(tx, tables), NEWEST, stack)):
             return await with_cursor(tx, work, tables)
         try:
-            return await with_cursor(tx, run, [table for table in tables if table.id not in sources])
+            others = [table for table in tables if table.id not in sources]
+            return await with_cursor(tx, run, others, begins_transaction=True)
         except duckdb.Error as error:
             raise convert_file_failure(error) or error from None
 
@@ -131,15 +123,17 @@ async def fetch_from_runs(
     """Return the rows as of `lsn` that have one of the normalized `values` in the `columns` of a unique key.
 
     This serves the lookups that the row store has declined, such as those of long rows. It returns None if the row
-    store lacks the rows. Raises 1317, or 1030 if the chunk store fails.
+    store lacks the rows, or has no index for them and the session may use the copy. Raises 1317 or 1030.
     """
     bounds = {key_column_name(table, name): [(one[at], one[at]) for one in values] for at, name in enumerate(columns)}
     normalized, wanted = project_normalized(table, [table.position[name.lower()] for name in columns]), set(values)
 
     def fetch(source: RunSource) -> list[Row] | None:
-        found: list[Row] = []
+        found, search = list[Row](), source.plan_search(bounds)
+        if search is FULL_SCAN and tx.uses_columnar_copy:
+            return None
         try:
-            for rows in source.read_rows(source.plan_search(bounds)):
+            for rows in source.read_rows(search):
                 found += rows.take([at for at, value in enumerate(normalized.select(rows)) if value in wanted])
         except FileAccessError:
             if source.failure is None:

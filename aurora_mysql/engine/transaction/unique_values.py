@@ -142,10 +142,8 @@ async def _find_committed(tx: Transaction, table: Table, index: Index, value: Ke
         if found is not None:
             return found
     has_prefix = any(part.length is not None for part in index.parts)
-    if not has_prefix and (number is not None or not tx.uses_columnar_copy):
-        found = await fetch_from_runs(tx, table, index.columns, [value], NEWEST)
-        if found is not None:
-            return found
+    if not has_prefix and (rows := await fetch_from_runs(tx, table, index.columns, [value], NEWEST)) is not None:
+        return rows
     if (row := (await wait_for_bulk_changes(tx, table)).unapplied.find_unique(index.name, value)) is not None:
         return (row,)
 

@@ -42,7 +42,9 @@ def test_an_index_that_differs_from_the_rows_is_named(tmp_path):
         assert await find_mismatched_indexes(engine, schema.ctx, table) == []
         # The two columns trade places, and the index keeps its entries.
         stored.copy.native = stored.copy.native.redefine(stored.layout.schema, [0, 2, 1], [1], None, engine.visible_lsn)
-        assert await find_mismatched_indexes(engine, schema.ctx, table) == ["a"]
+        assert await find_mismatched_indexes(engine, schema.ctx, table) == [
+            "The row store's index of (a) doesn't match its rows"
+        ]
 
     with_session(tmp_path, work)
 

@@ -52,8 +52,7 @@ async def _analyze_table(table: Table, services: InstanceServices, ctx: SessionC
 async def _check_rows(plan_ctx: PlanContext, ctx: SessionContext, table: Table) -> list[tuple[str, str]]:
     """Return the messages of CHECK TABLE ... EXTENDED, or none if all is well."""
     findings, status = list(await describe_duplicates(plan_ctx.engine, ctx, table)), ("error", "Corrupt")
-    indexes = await find_mismatched_indexes(plan_ctx.engine, ctx, table)
-    findings += [f"The row store's index of ({columns}) doesn't match its rows" for columns in indexes]
+    findings += await find_mismatched_indexes(plan_ctx.engine, ctx, table)
     try:
         differing = await find_mismatched_keys(plan_ctx.engine, ctx, table)
         findings += [f"Memory and DuckDB differ at key {key}" for key in differing]

@@ -13,7 +13,7 @@ import pytest
 
 from aurora_mysql.catalog.model import Column, ColumnType, Index, IndexPart, Table
 from aurora_mysql.engine.rowstore.row_store import RowStore
-from aurora_mysql.engine.transaction import row_batch
+from aurora_mysql.engine.transaction import run_reads
 from aurora_mysql.engine.transaction.locking import get_for_update
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.redo.record import Commit, RowsBefore, TableChange
@@ -103,7 +103,7 @@ def test_lookups_never_run_out_of_memory_for_the_index_blocks_that_they_load(lar
 
 @pytest.mark.parametrize(("failures", "errno", "rows"), [(1, None, 1000), (100, 1041, 0)])
 def test_a_bulk_check_without_memory_is_repeated_and_then_gives_1041(tmp_path, monkeypatch, failures, errno, rows):
-    with_cursor, calls = row_batch.with_cursor, []
+    with_cursor, calls = run_reads.with_cursor, []
 
     def starved(work, cursor):
         calls.append(work)
@@ -111,7 +111,7 @@ def test_a_bulk_check_without_memory_is_repeated_and_then_gives_1041(tmp_path, m
             raise duckdb.OutOfMemoryException("Out of Memory Error: failed to pin block of size 256.0 KiB")
         return work(cursor)
 
-    monkeypatch.setattr(row_batch, "with_cursor", lambda tx, work, _: with_cursor(tx, partial(starved, work)))
+    monkeypatch.setattr(run_reads, "with_cursor", lambda tx, work, _: with_cursor(tx, partial(starved, work)))
     for name in ("require", "load"):
         monkeypatch.setattr(RowStore, name, AsyncMock(return_value=False))
     (tmp_path / "rows").write_text("".join(f"{number}\n" for number in range(1000)))

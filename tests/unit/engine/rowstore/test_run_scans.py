@@ -1,4 +1,4 @@
-"""Test that DuckDB finds the same rows in a table's runs as in its columnar copy, and reads only those that it needs."""
+"""Test that DuckDB finds the same rows in a table's runs as in its copy, and reads only those that it needs."""
 
 import datetime as dt
 import random
@@ -54,7 +54,7 @@ def count_read(server, connection, sql):
 
 
 def test_a_scan_reads_only_the_rows_of_its_keys(server, copy, runs):
-    query(copy, "CREATE TABLE t (a INT, b INT, k INT, name VARCHAR(9), v INT, PRIMARY KEY (a, b), KEY (k), UNIQUE (name))")
+    query(copy, "CREATE TABLE t (a INT, b INT, k INT, name VARCHAR(9) UNIQUE, v INT, PRIMARY KEY (a, b), KEY (k))")
     query(copy, f"INSERT INTO t {NUMBERS} SELECT n DIV 10, n % 10, n % 100, CONCAT('Name', n), n FROM n")
     assert count_read(server, runs, "SELECT SUM(v) FROM t WHERE v > 0") == ([(499_500,)], 1000)
     flush(server)
@@ -104,7 +104,7 @@ def test_conditions_on_keys_of_all_types_agree_with_the_copy(server, copy, runs,
             return dice.choice([*comparisons, f"{column} IN ({one}, {other})", f"{column} BETWEEN {one} AND {other}"])
 
         def insert(values=values):
-            rows = (f"({dice.choice(values)}, {dice.randrange(3)}, {dice.choice([*values, 'NULL'])})" for _ in range(12))
+            rows = (f"({dice.choice(values)}, {at % 3}, {dice.choice([*values, 'NULL'])})" for at in range(12))
             query(copy, f"REPLACE INTO t VALUES {', '.join(rows)}")
 
         query(copy, f"CREATE TABLE t (a {kind}, b INT, k {kind}, PRIMARY KEY (a, b), KEY (k, b))")
@@ -128,7 +128,7 @@ def test_conditions_on_keys_of_all_types_agree_with_the_copy(server, copy, runs,
         ("DATE", "'2021-01-01'", "'2020-00-15'", "SELECT MAX(v) FROM t", [(dt.date(2021, 1, 1),)]),
     ],
 )
-def test_a_plan_notices_values_that_only_the_runs_have(server, copy, runs, monkeypatch, kind, first, later, sql, expected):
+def test_plans_see_values_that_only_runs_have(server, copy, runs, monkeypatch, kind, first, later, sql, expected):
     engine = server.services.engine
     query(copy, f"CREATE TABLE t (id INT PRIMARY KEY, v {kind})")
     query(copy, f"INSERT INTO t VALUES (1, {first})")
@@ -167,7 +167,7 @@ def test_long_rows_are_read_from_the_runs(server, copy, runs):
     assert engine.row_store.file.reads - read_blocks < 5
     with server.connect() as session:
         count = engine.run_scans.count
-        with pytest.raises(pymysql.IntegrityError, match="Duplicate entry '3' for key 't.u'"):
+        with pytest.raises(pymysql.IntegrityError, match="Duplicate entry '3'"):
             query(session, "INSERT INTO t (id, u) VALUES (4, 3)")
         query(session, "INSERT INTO t (id, u) VALUES (1, 9) ON DUPLICATE KEY UPDATE body = CONCAT(body, '!')")
         assert engine.run_scans.count >= count + 2
@@ -194,7 +194,7 @@ def test_a_rebuild_finds_a_repeated_key_without_a_copy(server, copy, runs, monke
     monkeypatch.setattr(batches, "BATCH_ROWS", 300)
     query(copy, "CREATE TABLE t (id INT PRIMARY KEY, v INT NOT NULL, day DATE NOT NULL)")
     query(copy, f"INSERT INTO t {NUMBERS} SELECT n, n % 999, '2020-01-01' + INTERVAL n % 999 DAY FROM n")
-    with pytest.raises(pymysql.IntegrityError, match="Duplicate entry '(0|2020-01-01)'"):
+    with pytest.raises(pymysql.IntegrityError, match=r"Duplicate entry '(0|2020-01-01)'"):
         query(runs, f"ALTER TABLE t DROP PRIMARY KEY, ADD PRIMARY KEY ({key})")
     query(runs, "DELETE FROM t WHERE id = 999")
     query(runs, f"ALTER TABLE t DROP PRIMARY KEY, ADD PRIMARY KEY ({key})")

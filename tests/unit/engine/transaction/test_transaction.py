@@ -13,7 +13,7 @@ import pyarrow as pa
 import pytest
 
 from aurora_mysql.catalog.model import Column, ColumnType
-from aurora_mysql.engine.transaction import row_reads, unique_values
+from aurora_mysql.engine.transaction import run_reads
 from aurora_mysql.engine.transaction.duckdb_calls import with_cursor
 from aurora_mysql.engine.transaction.locking import get_for_update, lock_keys
 from aurora_mysql.engine.transaction.queries import query_stream, run_query
@@ -206,14 +206,16 @@ def test_a_stale_unique_value_is_no_duplicate(tmp_path: Path, monkeypatch: pytes
         await deleter.commit()
         tx = w.begin()
 
-        async def overtaken(tx: Transaction, read: Any) -> Any:
-            rows = await with_cursor(tx, read)
+        async def overtaken(*arguments: Any) -> Any:
+            fetched.append(await with_cursor(*arguments))
             await w.engine.apply_queue.wait(w.engine.visible_lsn)
-            return rows
+            return fetched[-1]
 
-        for module in (row_reads, unique_values):
-            monkeypatch.setattr(module, "with_cursor", overtaken)
+        fetched: list[Any] = []
+        w.engine.row_store.table(ITEMS.id).suspend("a test needs that")
+        monkeypatch.setattr(run_reads, "with_cursor", overtaken)
         assert await find_by_code(tx, "a") is None
+        assert fetched[0] == [(1, "a", 1)]
         await tx.rollback()
 
     with_world(tmp_path, work, apply_interval_s=100.0)

@@ -28,8 +28,12 @@ impl RunView {
     }
 
     #[getter]
-    fn is_local(&self) -> bool {
-        self.view.copy_trees().get(0).is_local()
+    fn is_local(&self) -> PyResult<bool> {
+        Ok(self.view.copy_trees()?.get(0).is_local())
+    }
+
+    fn close(&self) {
+        self.view.close();
     }
 
     fn scan(&self, py: Python, index: usize, ranges: Vec<(Bound<PyTuple>, Bound<PyTuple>)>) -> PyResult<ColumnScan> {

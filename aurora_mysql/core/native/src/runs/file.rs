@@ -18,11 +18,12 @@ use super::cache::Cached;
 use super::cipher::{Key, Salt, decompress};
 use super::extents::Extents;
 use super::page_waits::PAGES_READ;
+use super::sums::Sum;
 use crate::base::error::{Error, Result};
 use crate::base::ids::Lsn;
 use crate::values::key;
 
-pub const FILE_VERSION: u32 = 1;
+pub const FILE_VERSION: u32 = 2;
 pub(super) const KEY_PURPOSE: &str = "run";
 pub(super) const MAX_BLOCK_BYTES: usize = 1 << 30;
 /// Every read needs its file's root, so one of up to this size stays outside the cache. Only long keys give a larger one.
@@ -88,6 +89,8 @@ pub struct Descriptor {
     pub has_tombstones: bool,
     /// The size of the data blocks before compression.
     pub plain_bytes: u64,
+    /// The sum of `hash_entry` over all entries.
+    pub sum: Sum,
     /// This is the last block.
     pub root: Pointer,
 }

@@ -3,6 +3,7 @@
 //! The result replaces the target's files as it becomes complete, so a merge needs little extra space. The newer inputs
 //! stay above it until the end, and only repeat what it has. A merge can therefore be abandoned after any step.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -11,6 +12,7 @@ use super::cursor::{Cursor, find_file};
 use super::file::{Access, File};
 use super::local_file::LocalFile;
 use super::policy::RunSize;
+use super::sums::{MergeInputs, Sum, report_difference};
 use super::tree::{Effect, Run, Tree};
 use super::writer::{MAX_ROOT_BYTES, Options, RunWriter};
 use super::{NEWEST, OLDEST};
@@ -104,6 +106,7 @@ pub struct Merge {
     /// The result will have nothing that a further merge could free.
     frees_all: bool,
     writer: RunWriter,
+    read: MergeInputs,
     /// The first key that the tree lacks the result for, and the first one that the writer lacks.
     published_to: Vec<u8>,
     position: Vec<u8>,
@@ -127,6 +130,7 @@ impl Merge {
             drops_tombstones: options.is_base,
             frees_all: is_whole && !has_lsns,
             writer: RunWriter::new(local, options),
+            read: MergeInputs::new(count),
             published_to: Vec::new(),
             position: Vec::new(),
             has_passed_target: false,
@@ -163,7 +167,7 @@ impl Merge {
                     && others.iter().all(|(age, other)| is_at_boundary(*age, other));
                 if publishes || read_bytes >= STEP_BYTES {
                     self.remaining_bytes = self.remaining_bytes.saturating_sub(read_bytes);
-                    return publishes.then(|| self.take_progress(Some(self.position.clone()))).transpose();
+                    return publishes.then(|| self.take_progress(runs, Some(self.position.clone()))).transpose();
                 }
             }
             self.has_passed_target |= *age == target;
@@ -173,11 +177,13 @@ impl Merge {
                 && self.conditions.may_keep(file, self.drops_tombstones)
                 && others.first().is_none_or(|(_, other)| other.get_key() > &file.descriptor.last_key[..])
             {
+                self.read.passed[*age] += file.descriptor.sum;
                 self.writer.push_file(file.clone())?;
                 cursor.leave_file(false)?
             } else {
                 let (lsn, value) =
                     (Some(cursor.get_lsn()).filter(|&lsn| lsn > self.conditions.horizon_lsn), cursor.get_value());
+                self.read.add(*age, cursor.get_key(), value);
                 // A read takes the newest run's version, so one that isn't older than that is never seen.
                 if lsn.unwrap_or(OLDEST) < end_lsn {
                     end_lsn = lsn.unwrap_or(OLDEST);
@@ -190,10 +196,27 @@ impl Merge {
             };
             if goes_on { restore_order(&mut cursors) } else { drop(cursors.remove(0)) }
         }
-        self.take_progress(None).map(Some)
+        self.take_progress(runs, None).map(Some)
     }
 
-    fn take_progress(&mut self, end: Option<Vec<u8>>) -> Result<Progress> {
+    /// Checks that all of the files which are about to be replaced were read, and that the result shows the same rows.
+    fn prove(&mut self, runs: &[Arc<Run>], end: Option<&[u8]>) -> Result<()> {
+        let add_up = |files: &[Arc<File>]| files.iter().map(|file| file.descriptor.sum).sum::<Sum>();
+        let (target, newer) = runs.split_last().expect("a merge has a target");
+        let replaced = &target.files[locate_files(&target.files, &self.published_to, end)];
+        let has_target = std::mem::take(&mut self.read.passed[newer.len()]) == add_up(replaced);
+        let has_newer =
+            end.is_some() || newer.iter().zip(&self.read.passed).all(|(run, &sum)| sum == add_up(&run.files));
+        if !(has_target && has_newer) {
+            return Err(report_difference("a merge has not read exactly its inputs"));
+        }
+        let (expected, written) = (self.read.take_newest(), std::mem::take(&mut self.writer.newest));
+        let agrees = if self.drops_tombstones { expected.values == written.values } else { expected == written };
+        if agrees { Ok(()) } else { Err(report_difference("a merge would change a row")) }
+    }
+
+    fn take_progress(&mut self, runs: &[Arc<Run>], end: Option<Vec<u8>>) -> Result<Progress> {
+        self.prove(runs, end.as_deref())?;
         self.has_passed_target = false;
         let start = std::mem::replace(&mut self.published_to, end.clone().unwrap_or_default());
         Ok(Progress { start, end, files: self.writer.take_files()? })
@@ -205,8 +228,7 @@ impl Merge {
         let inputs = first..first + self.inputs.len();
         let target = &tree.runs[inputs.end - 1];
         let mut files = target.files.clone();
-        let end = progress.end.as_ref().map_or(files.len(), |end| find_file(&files, end));
-        files.splice(find_file(&files, &progress.start)..end, progress.files);
+        files.splice(locate_files(&files, &progress.start, progress.end.as_deref()), progress.files);
         if progress.end.is_some() {
             let run = Run { number: target.number, files, effect: target.effect, read_cost_bytes: 0.into() };
             tree.runs[inputs.end - 1] = Arc::new(run);
@@ -219,6 +241,11 @@ impl Merge {
         let effect = Effect { added_keys, replaced_bytes: replaced_bytes.saturating_sub(freed_bytes) };
         tree.runs.splice(inputs, (!files.is_empty() || added_keys != 0).then(|| Run::new(files, effect)));
     }
+}
+
+/// Returns the places of the target's files that the result for a range of keys replaces.
+fn locate_files(files: &[Arc<File>], start: &[u8], end: Option<&[u8]>) -> Range<usize> {
+    find_file(files, start)..end.map_or(files.len(), |end| find_file(files, end))
 }
 
 fn count_bytes(files: &[Arc<File>]) -> u64 {

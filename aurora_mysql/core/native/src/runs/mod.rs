@@ -13,6 +13,8 @@ mod disk_cache;
 pub mod extents;
 pub mod file;
 pub mod header;
+#[cfg(test)]
+pub mod injected_bugs;
 pub mod local_file;
 pub mod merge;
 pub mod objects;
@@ -24,6 +26,7 @@ pub mod simulated_disk;
 #[cfg(test)]
 pub mod simulated_objects;
 mod space;
+pub mod sums;
 pub mod tree;
 pub mod writer;
 

@@ -1,10 +1,11 @@
 //! Writes the files of a run.
 
+use std::cmp::Ordering::{Equal, Less};
 use std::sync::Arc;
 
 use sbbf_rs_safe::Filter;
 
-use super::block::{BLOCK_BYTES, Block, BlockBuilder};
+use super::block::{BLOCK_BYTES, Block, BlockBuilder, compare};
 use super::cache::Cached;
 use super::cipher::{Key, compress, generate_salt};
 use super::extents::{EXTENT_BYTES, Extents};
@@ -12,6 +13,7 @@ use super::file::{
     Descriptor, FILE_VERSION, File, FilterKind, KEY_PURPOSE, MAX_BLOCK_BYTES, MAX_PINNED_BYTES, POINTER_BYTES, Pointer,
 };
 use super::local_file::LocalFile;
+use super::sums::{NewestSums, hash_entry};
 use crate::base::error::{Error, Result};
 use crate::base::ids::Lsn;
 
@@ -24,6 +26,7 @@ const FILTER_BITS_PER_KEY: usize = 12;
 /// The second level has no entropy coding, which halves the time for a run that is soon merged.
 const COMPACT_LEVEL: i32 = 1;
 const FAST_LEVEL: i32 = -1;
+const DISORDER: &str = "a run would get a key twice or out of order, which is a bug or a fault of the memory";
 const TOO_LARGE: Error = Error::Unstorable("one of its rows has too many keys or versions");
 
 #[derive(Clone, Copy)]
@@ -43,13 +46,18 @@ pub struct RunWriter {
     /// The plain size of the new ones among those.
     ended_bytes: u64,
     open: Option<FileWriter>,
+    /// The LSN of the last entry.
+    lsn: Lsn,
+    /// The sums of the entries, without those of existing files. The caller resets them.
+    pub newest: NewestSums,
     /// See `File::open`.
     is_private: bool,
 }
 
 impl RunWriter {
     pub fn new(local: Arc<LocalFile>, options: Options) -> Self {
-        Self { local, options, files: Vec::new(), ended_bytes: 0, open: None, is_private: false }
+        let (files, lsn, newest) = Default::default();
+        Self { local, options, files, ended_bytes: 0, open: None, lsn, newest, is_private: false }
     }
 
     /// Returns a writer for the files of a manifest.
@@ -61,18 +69,47 @@ impl RunWriter {
     /// Adds an entry. A block also goes to the cache if at least half of its entries are `is_hot`.
     #[inline]
     pub fn push(&mut self, key: &[u8], lsn: Lsn, value: Option<&[u8]>, is_hot: bool) -> Result<()> {
-        if self.open.as_ref().is_some_and(|open| open.is_full() && open.get_last_key() != key) {
+        #[cfg(test)]
+        return super::injected_bugs::distort(key, value)
+            .iter()
+            .try_for_each(|it| self.add(key, lsn, it.as_deref(), is_hot));
+        #[cfg(not(test))]
+        self.add(key, lsn, value, is_hot)
+    }
+
+    /// Returns the last key since `take_files`.
+    #[inline]
+    fn get_last_key(&self) -> Option<&[u8]> {
+        let of_ended_file = || self.files.last().map(|file| &file.descriptor.last_key[..]);
+        self.open.as_ref().map(FileWriter::get_last_key).or_else(of_ended_file)
+    }
+
+    #[inline]
+    fn add(&mut self, key: &[u8], lsn: Lsn, value: Option<&[u8]>, is_hot: bool) -> Result<()> {
+        let (order, hash) = (self.get_last_key().map_or(Less, |last| compare(last, key)), hash_entry(key, value));
+        let is_older_version = self.options.has_lsns && self.open.is_some() && lsn < self.lsn;
+        match order {
+            Less => self.newest.add(hash, value.is_none()),
+            Equal if is_older_version => {}
+            _ => return Err(Error::Storage(DISORDER.into())),
+        }
+        self.lsn = lsn;
+        if order == Less && self.open.as_ref().is_some_and(FileWriter::is_full) {
             self.end_file()?;
         }
         let open = match &mut self.open {
             Some(open) => open,
             None => self.open.insert(FileWriter::new(&self.local, self.options, key)?),
         };
+        open.descriptor.sum += hash;
         open.push(key, lsn, value, is_hot)
     }
 
     /// Adds an existing file, whose keys follow those so far.
     pub fn push_file(&mut self, file: Arc<File>) -> Result<()> {
+        if self.get_last_key().is_some_and(|last| last >= &file.descriptor.first_key[..]) {
+            return Err(Error::Storage(DISORDER.into()));
+        }
         self.end_file()?;
         self.files.push(file);
         Ok(())

@@ -85,7 +85,7 @@ impl ColumnScan {
     pub fn take_part(&mut self) -> Result<Part> {
         let mut count = self.ranges.len().min(PART_KEYS);
         if let Some(first) = self.ranges.front().filter(|_| !self.are_keys) {
-            let tree = self.view.copy_trees().0.remove(&0);
+            let tree = self.view.copy_trees()?.by_id.remove(&0);
             let find_end = || tree.map_or(Ok(None), |tree| tree.find_key_after(&first.start, PART_BYTES));
             if let Some(end) = run_with(Waits::ForOneFetch, find_end).0?.map(|key| enclose(key).end) {
                 count = count.min(self.ranges.partition_point(|range| range.start < end));
@@ -150,7 +150,7 @@ impl Part {
 
     /// Passes the next rows to `accept`. Only their values at `positions` are sure to be right.
     fn visit(&mut self, positions: &[usize], accept: impl FnMut(&[u8]) -> Result<()>) -> Result<()> {
-        let (slice, buffers) = (&self.view.read_slice(&self.ranges, MAX_RECENT_KEYS), Default::default());
+        let (slice, buffers) = (&self.view.read_slice(&self.ranges, MAX_RECENT_KEYS)?, Default::default());
         let mut reader = SliceReader { view: &self.view, slice, positions, accept, read_bytes: 0, buffers };
         let end = run_with(Waits::ForOneFetch, || reader.read(&self.ranges, self.are_keys)).0?;
         self.ranges.retain(|range| end.as_ref().is_some_and(|end| range.end > *end));

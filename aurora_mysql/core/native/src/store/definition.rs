@@ -95,6 +95,11 @@ impl History {
         self.shapes.iter().map(|shape| shape.indexes.clone()).collect()
     }
 
+    /// Returns the encoded value that a column has in the rows from before it was added.
+    pub fn get_added_value(&self, id: ColumnId) -> Option<&[u8]> {
+        self.added_values.get(&id).map(Vec::as_slice)
+    }
+
     fn current(&self) -> &Shape {
         self.shapes.last().expect("a history has a shape")
     }

@@ -1,20 +1,23 @@
 //! Moves committed rows to new runs: from the memtables, or straight from a large commit.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Instant;
 
 use super::before_images::{Replaced, Stored};
 use super::entry_buffer::EntryBuffer;
-use super::long_rows::{PIECES, PieceWriter, complete_for_indexes};
+use super::long_rows::{PIECES, PieceWriter, complete_for_indexes, split_into_pieces};
 use super::memtable::{Memtable, OldVersions, Version};
 use super::record::Record;
+use super::row_sums::RowSums;
 use super::table::ROWS_PER_LOCK;
 use super::trees::{Trees, choose_filter_kind};
 use super::value_stats::ValueStats;
 use super::{Store, Table};
 use crate::base::error::Result;
 use crate::base::ids::Lsn;
+use crate::runs::sums::{NewestSums, Sum, hash_entry, report_difference};
 use crate::runs::tree::{Effect, Run};
 use crate::runs::writer::{Options, RunWriter};
 use crate::runs::{NEWEST, OLDEST};
@@ -111,8 +114,8 @@ impl Store {
         }
         table.note_placement();
         let is_used = |id: &_| table.definition.list_tree_ids().any(|used| used == *id);
-        if !table.data.trees.get().0.keys().all(is_used) {
-            table.data.trees.change(|trees| trees.0.retain(|id, _| is_used(id)));
+        if !table.data.trees.get().by_id.keys().all(is_used) {
+            table.data.trees.change(|trees| trees.by_id.retain(|id, _| is_used(id)));
         }
         let has_old_versions = {
             let memtable = &mut *table.data.memtable.write().unwrap();
@@ -164,19 +167,30 @@ impl Store {
     ) -> Result<()> {
         let max_old_bytes = MAX_OLD_BYTES.min(self.file.measure_room_bytes() / OLD_ROOM_DIVISOR);
         let seen_lsn = prepare_snapshots(table, &changes, horizon_lsn, max_old_bytes);
+        let mut unproved =
+            VecDeque::from_iter(changes.chunk_by(|one, next| one.key == next.key).map(|all| all[all.len() - 1]));
         changes.iter_mut().filter(|change| change.lsn <= seen_lsn).for_each(|change| change.lsn = OLDEST);
         // Each row's versions then go from the newest to the oldest, with the last one of each commit.
         changes.chunk_by_mut(|one, next| one.key == next.key).for_each(<[_]>::reverse);
         changes.dedup_by(|next, one| (next.lsn, next.key) == (one.lsn, one.key));
         let mut rest = &changes[..];
         while !rest.is_empty() {
-            rest = &rest[self.add_runs(table, rest, &replaced, is_hot)?..];
+            rest = &rest[self.add_runs(table, rest, &mut unproved, &replaced, is_hot)?..];
         }
         Ok(())
     }
 
     /// Adds a run to each tree that the first changes affect, and returns their number.
-    fn add_runs(&self, table: &Table, changes: &[Change], replaced: &Replaced, is_hot: bool) -> Result<usize> {
+    ///
+    /// `unproved` has the newest version of each key as it came from the redo. The runs are proved against the first of those.
+    fn add_runs(
+        &self,
+        table: &Table,
+        changes: &[Change],
+        unproved: &mut VecDeque<Change>,
+        replaced: &Replaced,
+        is_hot: bool,
+    ) -> Result<usize> {
         let has_lsns = changes.iter().any(|change| change.lsn != changes[0].lsn);
         let (stored, is_loading) = (table.data.trees.copy_tree(0), table.data.is_loading.load(SeqCst));
         let open = |id| {
@@ -187,6 +201,7 @@ impl Store {
         let (stored_pieces, mut pieces) = (table.data.trees.copy_tree(PIECES), PieceWriter::new(open(PIECES)));
         let (mut indexes, mut buffer, mut count) = (IndexChanges::new(table), Vec::new(), 0);
         let (mut fetched, mut whole) = (0, Vec::new());
+        let (mut row_sums, mut sum_buffers, mut omitted) = (RowSums::default(), Default::default(), Sum::default());
         for versions in changes.chunk_by(|one, next| one.key == next.key) {
             if indexes.entries.iter().map(EntryBuffer::size_bytes).sum::<usize>() > MAX_ENTRY_BYTES {
                 break;
@@ -202,14 +217,16 @@ impl Store {
             let found = Stored::find(&stored, versions[0].key, replaced)?;
             let (key, record) = (versions[0].key, found.get_record());
             let first = complete_for_indexes(&table.definition, &stored_pieces, key, record, NEWEST, &mut whole)?;
+            // During a load, a deleted row leaves a tombstone, which keeps the load from bringing it back.
+            if first.is_deleted() && !is_loading && versions.iter().all(|it| it.record.is_deleted()) {
+                omitted += hash_entry(key, None);
+                continue;
+            }
             old_bytes += pieces.push(versions, first)?;
+            row_sums.replace(&table.definition, key, [first, versions[0].record], &mut sum_buffers);
             effect.added_keys += i64::from(first.is_deleted()) - i64::from(versions[0].record.is_deleted());
             for (at, &Change { key, lsn, record: new }) in versions.iter().enumerate() {
                 let old = versions.get(at + 1).map_or(first, |earlier| earlier.record);
-                // During a load, a deleted row leaves a tombstone, which keeps the load from bringing it back.
-                if new.is_deleted() && old.is_deleted() && !is_loading {
-                    continue;
-                }
                 let value = (!new.is_deleted()).then(|| table.definition.shrink(new, &mut buffer));
                 writer.push(key, lsn, value, is_hot)?;
                 let removed_bytes = usize::from(new.is_deleted()) * (ENTRY_BYTES + key.len());
@@ -220,6 +237,12 @@ impl Store {
                 indexes.add(key, lsn, old, new);
             }
         }
+        let written = NewestSums { tombstones: writer.newest.tombstones + omitted, ..writer.newest };
+        let covered =
+            changes.get(count).map_or(unproved.len(), |next| unproved.partition_point(|it| it.key < next.key));
+        if sum_changes(table, unproved.drain(..covered)) != (written, pieces.sum_newest()) {
+            return Err(report_difference("a flush would change a row"));
+        }
         let mut runs = vec![(0, Run::new(writer.take_files()?, effect)), (PIECES, pieces.finish()?)];
         for (id, mut entries) in table.definition.list_index_ids().zip(indexes.entries).filter(|it| it.1.len() > 0) {
             runs.push((id, write_entries(open(id), &mut entries, is_hot)?));
@@ -228,11 +251,24 @@ impl Store {
         table.data.trees.change(|trees| {
             let written = runs.into_iter().filter(|(_, run)| !run.files.is_empty());
             written.for_each(|(id, run)| trees.get_mut(id).runs.insert(0, run));
+            trees.row_sums.add(&row_sums);
         });
         *table.data.written_at.lock().unwrap() = Instant::now();
         self.request_merge(table);
         Ok(count)
     }
+}
+
+/// Returns the sums that the primary run must have for the newest versions of some rows, and that of their pieces.
+fn sum_changes<'a>(table: &Table, changes: impl Iterator<Item = Change<'a>>) -> (NewestSums, Sum) {
+    let (mut sums, mut pieces, mut buffer) = (NewestSums::default(), Sum::default(), Vec::new());
+    for Change { key, record, .. } in changes {
+        let value = (!record.is_deleted()).then(|| table.definition.shrink(record, &mut buffer));
+        sums.add(hash_entry(key, value), value.is_none());
+        let long_row = &record.get_kept_values()[..record.measure_long_row()];
+        split_into_pieces(key, long_row).for_each(|(key, piece)| pieces += hash_entry(&key, Some(piece)));
+    }
+    (sums, pieces)
 }
 
 /// Returns about how much a record takes in the primary tree.

@@ -1,4 +1,4 @@
-//! Checks that the runs of a table's secondary indexes have exactly the entries of its rows.
+//! Checks that a table's rows have the sums that the redo has led to, and its secondary indexes exactly their entries.
 //!
 //! It reads each tree once and in order, and compares sums of hashes, so it needs no lookup and leaves the caches alone.
 
@@ -7,8 +7,9 @@ use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Table;
-use super::long_rows::{PIECES, complete_for_indexes};
+use super::long_rows::{PIECES, complete};
 use super::record::Record;
+use super::row_sums::RowSums;
 use super::trees::Trees;
 use crate::base::error::Result;
 use crate::runs::NEWEST;
@@ -27,6 +28,8 @@ pub struct IndexCheck {
     position: Vec<u8>,
     /// The number of each built index, and the hashes of the rows' entries less those of its own.
     sums: Vec<(usize, u64)>,
+    /// Those of the rows that were read, unless the table has been replaced.
+    row_sums: Option<RowSums>,
 }
 
 impl IndexCheck {
@@ -36,16 +39,19 @@ impl IndexCheck {
         let mut unread: Vec<_> = (1..table.schema().indexes.len()).filter(|&number| table.is_built(number)).collect();
         let trees = Trees::clone(&table.data.trees.get());
         // The trees of a replaced definition may have records of a later shape.
-        unread.retain(|_| table.is_current());
+        let row_sums = table.is_current().then(RowSums::default);
+        unread.retain(|_| row_sums.is_some());
         let sums = unread.iter().map(|&number| (number, 0)).collect();
-        unread.extend((!unread.is_empty()).then_some(0));
-        Self { table, trees, unread, position: Vec::new(), sums }
+        unread.extend(row_sums.is_some().then_some(0));
+        Self { table, trees, unread, position: Vec::new(), sums, row_sums }
     }
 
-    /// Reads on. At the end, this returns the numbers of the indexes that differ from the rows.
+    /// Reads on. At the end, this returns the numbers of the indexes that differ, with 0 for the rows themselves.
     pub fn step(&mut self) -> Result<Option<Vec<usize>>> {
         let Some(&number) = self.unread.last() else {
-            return Ok(Some(self.sums.iter().filter(|(_, sum)| *sum != 0).map(|(number, _)| *number).collect()));
+            let differs = |sums: &&RowSums| !sums.agrees_with(&self.trees.row_sums, &self.table.definition);
+            let indexes = self.sums.iter().filter(|(_, sum)| *sum != 0).map(|(number, _)| *number);
+            return Ok(Some(self.row_sums.iter().filter(differs).map(|_| 0).chain(indexes).collect()));
         };
         let (definition, start) = (&self.table.definition, std::mem::take(&mut self.position));
         let walk = Walk { range: &start..EVERYTHING.end, backwards: false, lsn: NEWEST, access: Access::Bypass };
@@ -59,7 +65,14 @@ impl IndexCheck {
             let value = match value {
                 Some(record) if number == 0 => {
                     let pieces = self.trees.get(PIECES);
-                    Some(complete_for_indexes(definition, pieces, key, Record(record), NEWEST, &mut whole)?.0)
+                    let record = match Record(record) {
+                        record if record.is_abridged() => complete(pieces, key, record, NEWEST, &mut whole)?,
+                        record => record,
+                    };
+                    let sums = self.row_sums.get_or_insert_default();
+                    sums.replace(definition, key, [Record::TOMBSTONE, record], &mut buffers);
+                    read_bytes += record.measure_long_row();
+                    Some(record.0)
                 }
                 _ => value,
             };

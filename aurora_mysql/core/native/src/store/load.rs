@@ -12,6 +12,7 @@ use super::definition::{IndexId, UNINDEXABLE};
 use super::entry_buffer::EntryBuffer;
 use super::long_rows::{PIECES, complete_for_indexes, get_row_key, split_into_pieces};
 use super::record::Record;
+use super::row_sums::RowSums;
 use super::sorter::{Sorter, SpilledRun};
 use super::trees::{Trees, choose_filter_kind};
 use super::value_stats::ValueStats;
@@ -72,6 +73,8 @@ pub struct Filler {
     /// The pieces of a load's long rows, and the keys of those rows that commits have replaced.
     pieces: Pending,
     replaced_long_rows: BTreeSet<Vec<u8>>,
+    /// Those of the loaded rows that no commit has replaced before they were published.
+    row_sums: RowSums,
     indexes: Vec<Pending>,
     /// The sorter is created in `directory` when it is first needed.
     sorter: Option<Sorter>,
@@ -86,7 +89,7 @@ impl Filler {
     /// Prepares the load of a new table.
     pub fn for_load(store: Arc<Store>, table: Arc<Table>, directory: PathBuf) -> Self {
         let indexes = (1..table.schema().indexes.len()).map(|number| Pending { number, ..<_>::default() }).collect();
-        let (rows, pieces, replaced_long_rows, sorter, position, buffers, progress) = Default::default();
+        let (rows, pieces, replaced_long_rows, row_sums, sorter, position, buffers, progress) = Default::default();
         let source = Source::Load(Box::new(open_writer(&store, 0)), 0);
         Self {
             store,
@@ -95,6 +98,7 @@ impl Filler {
             rows,
             pieces,
             replaced_long_rows,
+            row_sums,
             indexes,
             sorter,
             directory,
@@ -110,7 +114,7 @@ impl Filler {
         let writing = store.write_lock.lock();
         run_in_background(|| store.flush_table(&table, lsn, lsn))?;
         let mut trees = Trees::clone(&table.data.trees.get());
-        trees.0.retain(|&id, _| id == 0 || id == PIECES);
+        trees.by_id.retain(|&id, _| id == 0 || id == PIECES);
         let source = Source::Build(trees, table.data.memtable.read().unwrap().min_lsn);
         drop(writing);
         let mut filler = Self { source, ..Self::for_load(store, table, directory) };
@@ -129,6 +133,7 @@ impl Filler {
         for (key, record) in records.list_pairs() {
             self.table.note_record(Record(record));
             stats.add_record(&self.table.definition, Record(record));
+            self.row_sums.replace(&self.table.definition, key, [Record::TOMBSTONE, Record(record)], &mut self.buffers);
             if Record(record).measure_long_row() > 0 {
                 self.collect_pieces(key, Record(record).get_kept_values())?;
             }
@@ -195,6 +200,7 @@ impl Filler {
         let _writing = self.store.write_lock.lock();
         if self.table.is_current() {
             self.add_oldest_runs(runs);
+            self.table.data.trees.change(|trees| trees.row_sums.add(&self.row_sums));
             self.table.unbuilt.write().unwrap().clear();
         }
         Ok(())
@@ -227,6 +233,8 @@ impl Filler {
             |key, _| {
                 if let Some(found) = loaded.get(key, NEWEST)? {
                     replaced += 1;
+                    let records = [Record(found.get_value()), Record::TOMBSTONE];
+                    self.row_sums.replace(&self.table.definition, key, records, &mut self.buffers);
                     self.replaced_long_rows.extend(Record(found.get_value()).is_abridged().then(|| key.to_vec()));
                     self.collect(key, Record(found.get_value()))?;
                     self.spill_if_full()?;

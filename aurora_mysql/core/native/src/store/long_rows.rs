@@ -12,6 +12,7 @@ use crate::base::error::{Error, Result};
 use crate::base::ids::Lsn;
 use crate::runs::OLDEST;
 use crate::runs::file::Access;
+use crate::runs::sums::Sum;
 use crate::runs::tree::{Effect, Run, Tree, Walk};
 use crate::runs::writer::RunWriter;
 
@@ -100,6 +101,10 @@ impl PieceWriter {
             }
         }
         Ok(old_bytes)
+    }
+
+    pub fn sum_newest(&self) -> Sum {
+        self.writer.newest.values
     }
 
     pub fn finish(mut self) -> Result<Arc<Run>> {

@@ -52,7 +52,10 @@ impl Store {
         // A table whose runs keep old versions is requested again when those are released.
         let may_merge = |table: &Arc<Table>| {
             let trees = table.data.trees.get();
-            trees.0.values().any(|tree| tree.runs.len() > 1 || tree.runs.iter().any(|it| it.effect.replaced_bytes > 0))
+            trees
+                .by_id
+                .values()
+                .any(|tree| tree.runs.len() > 1 || tree.runs.iter().any(|it| it.effect.replaced_bytes > 0))
         };
         ids.retain(|id| tables.get(id).is_some_and(may_merge));
         ids.iter().map(|id| tables[id].clone()).collect()
@@ -94,7 +97,8 @@ impl Store {
             self.start_merges(running, Duration::MAX, limits);
             while self.run_merges(running, limits)? {}
         }
-        let is_behind = |table: &Arc<Table>| table.data.trees.get().0.values().any(|tree| tree.runs.len() > MAX_RUNS);
+        let is_behind =
+            |table: &Arc<Table>| table.data.trees.get().by_id.values().any(|tree| tree.runs.len() > MAX_RUNS);
         let min_room_bytes = MAX_MIN_ROOM_BYTES.min(self.file.limit_bytes.load(Relaxed) / MIN_ROOM_DIVISOR);
         // The next save frees the unfreed pages.
         let is_nearly_full = || self.file.measure_room_bytes() + self.measure_unfreed_bytes() < min_room_bytes;
@@ -223,6 +227,6 @@ fn step(RunningMerge { table, index, merge }: &mut RunningMerge) -> Result<bool>
     let Some(first) = merge.locate(&tree) else { return Ok(true) };
     let Some(progress) = merge.step(&tree, first)? else { return Ok(false) };
     let is_complete = progress.is_complete();
-    table.trees.change(|trees| trees.0.get_mut(index).map_or((), |tree| merge.publish(tree, progress)));
+    table.trees.change(|trees| trees.by_id.get_mut(index).map_or((), |tree| merge.publish(tree, progress)));
     Ok(is_complete)
 }

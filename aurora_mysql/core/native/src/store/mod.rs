@@ -20,10 +20,13 @@ mod memtable;
 mod merge;
 #[cfg(test)]
 mod model_test;
+#[cfg(test)]
+mod proof_test;
 pub mod reader;
 mod recent;
 pub mod record;
 mod row_count;
+mod row_sums;
 pub mod save;
 pub mod scan;
 pub mod share;
@@ -147,7 +150,7 @@ impl Store {
     /// Fills an empty table with trees and recent records that have no commit after `copied_lsn`, and registers it.
     fn add_copy(&self, table: Table, trees: &Trees, recent: Vec<Write>, copied_lsn: Lsn) -> Arc<Table> {
         // The runs may have kept old versions, but for the snapshots of another table or process.
-        let runs = trees.0.values().flat_map(|tree| &tree.runs);
+        let runs = trees.by_id.values().flat_map(|tree| &tree.runs);
         table.raise_min_lsn(runs.map(|run| run.find_last_lsn()).max().unwrap_or_default());
         table.data.trees.change(|own| own.clone_from(trees));
         table.data.memtable.write().unwrap().copied_lsn = Some(copied_lsn);

@@ -36,7 +36,7 @@ const PADDING: &[u8] = &[b'x'; 100];
 pub(super) struct Model {
     pub lsn: u64,
     pub numbers: usize,
-    rows: BTreeMap<i128, Vec<i128>>,
+    pub rows: BTreeMap<i128, Vec<i128>>,
 }
 
 pub(super) fn make_schema(numbers: usize) -> Schema {
@@ -63,7 +63,7 @@ pub(super) struct Process {
 }
 
 impl Process {
-    fn open(disk: &Simulated, saved: &[Model]) -> Result<Self> {
+    pub(super) fn open(disk: &Simulated, saved: &[Model]) -> Result<Self> {
         Self::open_with(disk, saved, SimulatedObjects::default())
     }
 
@@ -86,7 +86,7 @@ impl Process {
         Lsn(self.snapshots.first().unwrap_or(&self.model).lsn)
     }
 
-    fn encode(&self, id: i128, numbers: &[i128]) -> Result<Write> {
+    pub(super) fn encode(&self, id: i128, numbers: &[i128]) -> Result<Write> {
         let values = [Value::Int(id), Value::Text(PADDING)].into_iter().chain(numbers.iter().copied().map(Value::Int));
         let (mut data, shape) = (Vec::new(), self.table.definition.shape());
         let key_bytes = self.table.schema().encode(&values.collect::<Vec<_>>(), shape, &mut data)?;

@@ -13,13 +13,15 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
+use xxhash_rust::xxh3::xxh3_64;
+
 use super::entry_buffer::EntryBuffer;
 use crate::base::error::{Error, Result};
 use crate::collation::Collation;
 use crate::inverted::Splitter;
 use crate::values::inline_key::InlineKey;
 use crate::values::key::{self, MAX_SORT_KEY_BYTES};
-use crate::values::{Kind, MAX_ROW_BYTES, Value, Values};
+use crate::values::{Kind, MAX_ROW_BYTES, Value, Values, encode_values};
 
 const DELETED: u8 = 1;
 const ABRIDGED: u8 = 2;
@@ -30,7 +32,7 @@ const KEY_LIST: u16 = u16::MAX;
 const LONG_KEY: u16 = u16::MAX - 1;
 /// An `EntryBuffer` has offsets of 32 bits.
 const MAX_RECORD_BYTES: usize = 3 << 30;
-/// An abridged row has the length of a longer string in place of that string.
+/// An abridged row has the hash of a string with a longer encoding in place of that string.
 const MAX_KEPT_VALUE_BYTES: usize = 256;
 
 pub type Bytes = Arc<[u8]>;
@@ -76,10 +78,8 @@ impl<'a> Record<'a> {
         head.clone_into(buffer);
         buffer[0] |= ABRIDGED;
         buffer.extend((row.len() as u32).to_le_bytes());
-        for value in Values(row) {
-            let size_bytes = value.count_bytes();
-            if size_bytes > MAX_KEPT_VALUE_BYTES { Value::Int(size_bytes as i128) } else { value }.write(buffer);
-        }
+        let mut values = Values(row);
+        std::iter::from_fn(|| values.next_encoded()).for_each(|value| buffer.extend(&*abridge_encoded(value)));
         buffer
     }
 
@@ -132,6 +132,16 @@ impl<'a> Record<'a> {
     #[inline]
     pub fn get_kept_values(self) -> &'a [u8] {
         &self.split().1[if self.is_abridged() { size_of::<u32>() } else { 0 }..]
+    }
+}
+
+/// Returns the form that an encoded value has in an abridged row.
+#[inline]
+pub fn abridge_encoded(value: &[u8]) -> Cow<'_, [u8]> {
+    if value.len() <= MAX_KEPT_VALUE_BYTES {
+        value.into()
+    } else {
+        encode_values(&[Value::Int(xxh3_64(value).into())]).into()
     }
 }
 

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::definition::{Definition, History, IndexId};
 use super::long_rows::{get_row_key, split_into_pieces};
 use super::record::{Bytes, Schema};
+use super::row_sums::RowSums;
 use super::trees::Trees;
 use super::{Store, Table};
 use crate::base::error::{Error, Result};
@@ -67,6 +68,7 @@ struct StoredTable {
     id: u64,
     history: History,
     note: Vec<u8>,
+    row_sums: RowSums,
     /// The runs of each tree, the newest first.
     runs: Vec<(IndexId, Effect, StoredFiles)>,
 }
@@ -217,8 +219,8 @@ impl Store {
         let Manifest { volume, position, tables: stored, recent, cached } =
             decode(root.get(&[], NEWEST)?.as_ref().map_or(&[], |found| found.get_value()))?;
         let (recent, mut tables) = (make_tree(open_run(recent, Effect::default(), true)?), Vec::new());
-        for StoredTable { id, history, note, runs } in stored {
-            let mut trees = Trees::default();
+        for StoredTable { id, history, note, row_sums, runs } in stored {
+            let mut trees = Trees { row_sums, ..Trees::default() };
             for (index, effect, files) in runs {
                 trees.get_mut(index).runs.push(open_run(files, effect, false)?);
             }
@@ -270,7 +272,13 @@ fn describe_table(table: &Table, note: &[u8], describe: &mut impl FnMut(&Arc<Fil
     let trees = table.data.trees.get();
     let runs = table.definition.list_tree_ids().flat_map(|id| trees.get(id).runs.iter().map(move |run| (id, run)));
     let runs = runs.map(|(id, run)| (id, run.effect, run.files.iter().map(&mut *describe).collect())).collect();
-    StoredTable { id: table.data.id, history: table.describe(), note: note.to_vec(), runs }
+    StoredTable {
+        id: table.data.id,
+        history: table.describe(),
+        note: note.to_vec(),
+        row_sums: trees.row_sums.clone(),
+        runs,
+    }
 }
 
 pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {

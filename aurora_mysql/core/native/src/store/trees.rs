@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::definition::IndexId;
 use super::long_rows::PIECES;
+use super::row_sums::RowSums;
 use crate::runs::file::FilterKind;
 use crate::runs::tree::Tree;
 
@@ -17,17 +18,21 @@ pub fn choose_filter_kind(id: IndexId) -> FilterKind {
 }
 
 #[derive(Clone, Default)]
-pub struct Trees(pub BTreeMap<IndexId, Tree>);
+pub struct Trees {
+    pub by_id: BTreeMap<IndexId, Tree>,
+    /// Those of the newest rows in the primary tree.
+    pub row_sums: RowSums,
+}
 
 impl Trees {
     #[inline]
     pub fn get(&self, id: IndexId) -> &Tree {
         static EMPTY: Tree = Tree::new(FilterKind::WholeKey);
-        self.0.get(&id).unwrap_or(&EMPTY)
+        self.by_id.get(&id).unwrap_or(&EMPTY)
     }
 
     pub fn get_mut(&mut self, id: IndexId) -> &mut Tree {
-        self.0.entry(id).or_insert_with(|| Tree::new(choose_filter_kind(id)))
+        self.by_id.entry(id).or_insert_with(|| Tree::new(choose_filter_kind(id)))
     }
 }
 

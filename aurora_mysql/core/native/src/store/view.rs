@@ -7,14 +7,14 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ops::{Bound, Range};
 use std::sync::Arc;
-use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
 use super::Table;
 use super::memtable::{Memtable, Version, find_visible};
 use super::record::{Bytes, split_entry};
 use super::table::ROWS_PER_LOCK;
 use super::trees::{CurrentTrees, Trees};
-use crate::base::error::Result;
+use crate::base::error::{Error, Result};
 use crate::base::ids::Lsn;
 use crate::runs::file::Access;
 use crate::runs::tree::Walk;
@@ -67,6 +67,8 @@ pub struct Slice {
 pub struct View {
     pub table: Arc<Table>,
     pub lsn: Lsn,
+    /// It changes under the memtable's lock.
+    is_closed: AtomicBool,
 }
 
 impl View {
@@ -75,30 +77,34 @@ impl View {
         let memtable = &mut *table.data.memtable.write().unwrap();
         (lsn >= memtable.min_lsn && table.is_current() && !table.data.is_loading.load(SeqCst)).then(|| {
             *memtable.views.counts.entry(lsn).or_default() += 1;
-            Self { table: table.clone(), lsn }
+            Self { table: table.clone(), lsn, is_closed: false.into() }
         })
     }
 
-    fn find_retired(&self) -> Option<Arc<Retired>> {
+    /// What a read has taken from the table before this call is valid only if the result is `None`.
+    fn find_retired(&self) -> Result<Option<Arc<Retired>>> {
         let memtable = self.table.data.memtable.read().unwrap();
+        if self.is_closed.load(SeqCst) {
+            return Err(Error::Unavailable("the scan has ended".into()));
+        }
         let find = || memtable.views.retired.iter().find(|it| it.lsns.contains(&self.lsn)).cloned();
-        (self.lsn < memtable.min_lsn).then(|| find().expect("the state of an open view was retired"))
+        Ok((self.lsn < memtable.min_lsn).then(|| find().expect("the state of an open view was retired")))
     }
 
     /// Returns the trees alone, which may lack recent rows.
-    pub fn copy_trees(&self) -> Trees {
+    pub fn copy_trees(&self) -> Result<Trees> {
         let trees = Trees::clone(&self.table.data.trees.get());
-        self.find_retired().map_or(trees, |retired| retired.trees.clone())
+        Ok(self.find_retired()?.map_or(trees, |retired| retired.trees.clone()))
     }
 
     /// Returns the rows in ascending, disjoint ranges of primary keys, or a first part with about `max_recent` keys.
-    pub fn read_slice(&self, ranges: &[Range<Vec<u8>>], max_recent: usize) -> Slice {
+    pub fn read_slice(&self, ranges: &[Range<Vec<u8>>], max_recent: usize) -> Result<Slice> {
         // A flush publishes its runs before it trims the memtable, so the trees must be taken last.
         let (recent, end) = self.copy_recent(None, ranges, max_recent);
         let trees = Trees::clone(&self.table.data.trees.get());
-        let Some(retired) = self.find_retired() else { return Slice { recent, trees, end } };
+        let Some(retired) = self.find_retired()? else { return Ok(Slice { recent, trees, end }) };
         let (recent, end) = self.copy_recent(Some(&retired), ranges, max_recent);
-        Slice { recent, trees: retired.trees.clone(), end }
+        Ok(Slice { recent, trees: retired.trees.clone(), end })
     }
 
     fn copy_recent(
@@ -148,7 +154,7 @@ impl View {
         }
         let tree = table.data.trees.copy_tree(id);
         // A later definition may have dropped the index.
-        if self.find_retired().is_some() || !table.is_current() {
+        if self.find_retired()?.is_some() || !table.is_current() {
             return Ok(None);
         }
         let (codec, [mut start, mut end, mut entry]) = (table.definition.get_codec(number), [const { Vec::new() }; 3]);
@@ -170,11 +176,13 @@ impl View {
         }
         Ok(Some(keys))
     }
-}
 
-impl Drop for View {
-    fn drop(&mut self) {
+    /// Releases the versions and the files that the view keeps. Further reads fail.
+    pub fn close(&self) {
         let mut memtable = self.table.data.memtable.write().unwrap();
+        if self.is_closed.swap(true, SeqCst) {
+            return;
+        }
         let OpenViews { counts, retired } = &mut memtable.views;
         let Entry::Occupied(mut count) = counts.entry(self.lsn) else { unreachable!("an open view is counted") };
         *count.get_mut() -= 1;
@@ -185,5 +193,11 @@ impl Drop for View {
         // Commits need not wait while the files are freed.
         drop(memtable);
         drop(unused);
+    }
+}
+
+impl Drop for View {
+    fn drop(&mut self) {
+        self.close();
     }
 }

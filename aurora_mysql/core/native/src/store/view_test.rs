@@ -245,7 +245,8 @@ fn views_keep_their_rows_and_merges_free_all_pieces() {
             let mut check = IndexCheck::new(world.table.clone());
             assert!(std::iter::repeat_with(|| check.step().unwrap()).flatten().next().unwrap().is_empty());
         }
-        world.views.clear();
+        world.views.iter().for_each(|(view, _)| view.close());
+        assert!(world.views.iter().all(|(view, _)| view.copy_trees().is_err()));
         let writes = world.rows.keys().map(|&id| world.encode(id, None).unwrap()).collect();
         world.store.apply(&world.table, writes, Replaced::new(), Lsn(world.lsn.0 + 1), NEWEST);
         world.store.flush(NEWEST, false).unwrap();
