@@ -220,13 +220,22 @@ class CatchUp:
                 found.copy.add_change(commit.lsn, change, min(commit.lsn, self._file.get_horizon_lsn()), rows)
 
     def _redefine(self, one: _Behind, commit: Commit) -> None:
-        redefinition = None if one.copy.is_dropped else plan_redefinition(one.copy.last_layout, commit)
+        is_usable = not one.copy.is_dropped and _is_replaced(one.copy, commit)
+        redefinition = plan_redefinition(one.copy.last_layout, commit) if is_usable else None
         if redefinition is None or redefinition.layout.table.id in self._tables:
             self.lost.append(_get_name(one.copy))
             one.copy.drop()
         else:
             one.copy.add_redefinition(commit.lsn, redefinition)
             self._tables[redefinition.layout.table.id] = one
+
+
+def _is_replaced(copy: TableCopy, commit: Commit) -> bool:
+    """Return False for an abandoned draft. It has the name of a table that `commit` changes, but may lack rows."""
+    assert commit.schema is not None
+    table_id, before = copy.last_layout.table.id, commit.schema.before
+    replaced = None if before is None else before.tables.get(_get_name(copy))
+    return replaced is None or replaced.id == table_id or table_id in commit.schema.delta.drafts
 
 
 def _must_stay(table: _Behind) -> bool:

@@ -29,12 +29,18 @@ class Redefinition:
     added_query: str
 
 
-def plan_redefinition(old: StoreLayout, commit: Commit) -> Redefinition | None:
-    """Return what a schema commit that names the table does to it, or None if the rows must be loaded again."""
+def plan_redefinition(old: StoreLayout, commit: Commit, drafts: Sequence[Table] = ()) -> Redefinition | None:
+    """Return what a schema commit that names the table does to it, or None if the rows must be loaded again.
+
+    The new definition is a published one, or else one of `drafts`.
+    """
     assert commit.schema is not None
-    defined = commit.schema.delta.tables.values()
+    defined = drafts or commit.schema.delta.tables.values()
     table = next((one for one in defined if one is not None and one.storage_name == old.table.storage_name), None)
-    if table is None or any(change.table_id in (table.id, old.table.id) for change in commit.changes):
+    if table is None:
+        return None
+    # A commit that publishes a draft has rows in that same definition.
+    if any(change.table_id in (table.id, old.table.id) for change in commit.changes) and table != old.table:
         return None
     added = _find_added_values(table, old.table, commit.schema.statements)
     layout = StoreLayout(TableKeys(table))

@@ -21,6 +21,7 @@ from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rowstore.catch_up import CatchUp, RedoSource
 from aurora_mysql.engine.rowstore.downloads import maintain_regularly
+from aurora_mysql.engine.rowstore.drafts import fork_for_drafts
 from aurora_mysql.engine.rowstore.exporter import Exporter
 from aurora_mysql.engine.rowstore.hot_keys import HotKeys, list_hot_keys, warm_tables
 from aurora_mysql.engine.rowstore.load_policy import Coverage, must_stay
@@ -414,7 +415,7 @@ class RowStore:
         self.changes.schema_lsn = commit.lsn
         self._collect_hits()
         old_tables = [stored for table in replaced if (stored := self._tables.pop(table.id, None)) is not None]
-        for old in old_tables:
+        for old in sorted(old_tables, key=lambda one: -one.keys.table.id):  # a draft's copy has the new indexes
             self.loader.exceeded_limits.pop(old, None)
             copy = old.copy
             redefinition = plan_redefinition(copy.last_layout, commit) if copy and copy.is_complete else None
@@ -434,6 +435,8 @@ class RowStore:
             if successor is not None and (stored := self.table(successor.id)) and stored.copy is None:
                 stored.policy.misses += old.policy.misses
                 self.warming.watch(successor.id)
+        for stored in fork_for_drafts(commit, self._get_catalog(), self.changes, self.table):
+            self.warming.watch(stored.keys.table.id)
         assert commit.schema is not None
         for table in commit.schema.delta.defined_tables:
             self._keep_if_large(table)
@@ -492,7 +495,7 @@ class RowStore:
                 continue
             rows += count_rows(change)
             table = stored.keys.table
-            if commit.schema is not None and (table.database, table.name) in commit.schema.delta.tables:
+            if commit.schema and commit.schema.delta.tables.get((table.database, table.name), table) != table:
                 stored.unload()  # the rows may already have the new definition
             if rows > BULK_ROWS or is_columnar(change) or is_spilled(change):
                 self._record_bulk_change(stored, commit)

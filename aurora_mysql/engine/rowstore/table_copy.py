@@ -153,6 +153,15 @@ class TableCopy:
         self.is_complete = True
         self._start_build()
 
+    def fork(self, lsn: Lsn) -> TableCopy:
+        """Return a second copy of an idle table, which shares its files. Snapshots from `lsn` on may read it."""
+        columns, indexes = range(len(self.layout.table.columns)), range(1, len(self.layout.indexes))
+        native = self.native.redefine(self.layout.schema, columns, indexes, None, lsn, is_fork=True)
+        fork = TableCopy(self._file, self._workers, self.store, native, self.layout, self.rows)
+        fork._defined_lsn = lsn
+        fork.complete(lsn)
+        return fork
+
     def may_yield_to(self, other: TableCopy) -> bool:
         """Return True if another copy of the table serves all that this one does."""
         own, others = ([index.columns for index in one.last_layout.more_indexes] for one in (self, other))
