@@ -45,6 +45,10 @@ impl Table {
         writes: impl Iterator<Item = (&'a [u8], &'a [u8])>,
         (old_values, deleted): &BeforeImages,
     ) -> Replaced {
+        // The image of a row whose long value was in a dropped column doesn't tell which pieces the row has.
+        if self.has_long_rows() && self.definition.history.has_dropped_columns() {
+            return Replaced::new();
+        }
         let (mut old_values, mut deleted) = (old_values.as_ref().map(|all| all.entries()), deleted.entries());
         let mut find_old = |new: Record| {
             let image =

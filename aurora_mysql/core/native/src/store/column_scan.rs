@@ -227,9 +227,10 @@ impl<Accept: FnMut(&[u8]) -> Result<()>> SliceReader<'_, Accept> {
         let mut row = definition.convert_row(record.shape(), record.get_kept_values(), converted);
         if record.is_abridged() && lacks_value(row, &definition.schema.kinds, self.positions) {
             let record = complete(self.slice.trees.get(PIECES), key, record, self.view.lsn, whole)?;
-            self.read_bytes += record.0.len();
             row = definition.convert_row(record.shape(), record.get_kept_values(), converted);
         }
+        // A record lacks the values of added columns, and those of a long row.
+        self.read_bytes += row.len().saturating_sub(record.0.len());
         (self.accept)(row)
     }
 }

@@ -100,6 +100,11 @@ impl History {
         self.added_values.get(&id).map(Vec::as_slice)
     }
 
+    pub fn has_dropped_columns(&self) -> bool {
+        let last_id = self.shapes.iter().flat_map(|shape| &shape.columns).max();
+        last_id.is_some_and(|&id| id >= self.current().columns.len())
+    }
+
     fn current(&self) -> &Shape {
         self.shapes.last().expect("a history has a shape")
     }

@@ -105,9 +105,9 @@ impl Store {
             self.tables.lock().unwrap().remove(&table.data.id);
             let freed_bytes = self.change_memtable(&table, |memtable| {
                 memtable.retire(NEWEST, &table.data.trees);
-                let views = std::mem::take(&mut memtable.views);
-                *memtable = Memtable::new(Vec::new());
-                (memtable.min_lsn, memtable.views) = (NEWEST, views);
+                // The scans of the open views are planned with the statistics.
+                let Memtable { views, value_stats, .. } = std::mem::replace(memtable, Memtable::new(Vec::new()));
+                (memtable.min_lsn, memtable.views, memtable.value_stats) = (NEWEST, views, value_stats);
             });
             table.data.trees.change(|trees| *trees = Trees::default());
             return Ok(freed_bytes);

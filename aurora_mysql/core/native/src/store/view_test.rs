@@ -23,7 +23,8 @@ use crate::runs::NEWEST;
 use crate::runs::cipher::Secret;
 use crate::runs::simulated_disk::Simulated;
 use crate::values::columns::ArrowType;
-use crate::values::{Kind, Value, key};
+use crate::values::rows::RowSetBuilder;
+use crate::values::{Kind, Value, encode_values, key};
 
 const KEYS: usize = 300;
 /// The short values of the text column, some that give a long row, and those around the limit of a short index key.
@@ -268,4 +269,44 @@ fn rows_survive_more_shapes_than_a_byte_can_number() {
     world.build(random).and_then(|()| world.restart()).unwrap();
     let view = (Arc::new(View::open(&world.table, world.lsn).unwrap()), world.rows.clone());
     (0..5).try_for_each(|_| world.check(view.clone(), random)).unwrap();
+}
+
+#[test]
+fn a_dropped_table_keeps_the_statistics_of_its_views() {
+    let mut world = World::new().unwrap();
+    world.commit(&mut Random(0)).unwrap();
+    let (_view, stats) = (View::open(&world.table, world.lsn).unwrap(), world.table.list_value_stats());
+    world.table.mark_dropped();
+    world.store.flush(world.lsn, false).unwrap();
+    assert!(stats[1] != Default::default() && world.table.list_value_stats() == stats);
+}
+
+#[test]
+fn the_values_of_an_added_column_count_toward_a_batch() {
+    let world = World::new().unwrap();
+    let writes = (0..30).map(|id| world.encode(id, Some((b'a', 1))).unwrap()).collect();
+    world.store.apply(&world.table, writes, Replaced::new(), Lsn(1), Lsn(0));
+    let columns = vec![Origin::Kept(0), Origin::Added(encode_values(&[Value::Text(&[b'b'; 5000])]))];
+    let history = world.table.describe().evolve(columns, Vec::new()).unwrap();
+    let table = world.store.redefine(&world.table, make_schema(false), history, Lsn(2)).unwrap();
+    let everything = vec![KeyRange::Between(Vec::new(), vec![key::END])];
+    let mut scan = ColumnScan::new(View::open(&table, Lsn(2)).unwrap().into(), 0, everything).unwrap();
+    assert_eq!(scan.take_part().unwrap().read_rows().unwrap().len(), 2);
+}
+
+#[test]
+fn no_before_image_stands_for_a_row_that_lost_its_long_column() {
+    let world = World::new().unwrap();
+    let write = world.encode(1, Some((b'a', 3000))).unwrap();
+    world.store.apply(&world.table, vec![write], Replaced::new(), Lsn(1), Lsn(0));
+    let count_images = |table: &Table| {
+        let mut deleted = RowSetBuilder::default();
+        deleted.push(Some(&encode_values(&[Value::Int(2), Value::Text(b"b")])));
+        let key = encode_key(Value::Int(2));
+        table.list_replaced([(&key[..], Record::TOMBSTONE.0)].into_iter(), &(None, deleted.finish().into())).len()
+    };
+    assert_eq!(count_images(&world.table), 1);
+    let columns = vec![Origin::Kept(0), Origin::Added(encode_values(&[Value::Text(b"b")]))];
+    let history = world.table.describe().evolve(columns, Vec::new()).unwrap();
+    assert_eq!(count_images(&world.store.redefine(&world.table, make_schema(false), history, Lsn(2)).unwrap()), 0);
 }
