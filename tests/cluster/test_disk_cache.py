@@ -120,5 +120,15 @@ def test_a_bucket_that_hangs_or_is_absent_affects_only_the_statements_that_need_
                 with pytest.raises(pymysql.MySQLError, match=f"{ER.GET_ERRNO}|{ER.DUP_ENTRY}"):
                     query(other, "INSERT INTO d.t VALUES (80000, 'twice')")
             assert query(other, lookup(90_000)) == [(256,)]
+
+            def can_read_again():
+                # The row store repeats the error of a failed fetch for half a second.
+                try:
+                    return query(other, lookup(80_000)) == query(other, lookup(70_000)) == [(256,)]
+                except pymysql.OperationalError as error:
+                    assert error.args[0] == ER.GET_ERRNO
+                    return False
+
+            wait_for(can_read_again, 10, "the blocks whose fetch has failed")
             assert query(other, "CHECK TABLE d.t EXTENDED") == [("d.t", "check", "status", "OK")]
             assert "is discarded" not in cluster.logs()

@@ -6,6 +6,9 @@ contents change from one transaction to the next.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+
 import duckdb
 import pyarrow as pa
 
@@ -17,6 +20,20 @@ _MAX_SLOTS = 16
 _MAX_SLOT_ROWS = 2048
 #: Converting a Python list would import pandas before a process can hide it.
 _EMPTY = pa.Table.from_batches([], pa.schema([("unused", pa.int64())]))
+
+
+@contextmanager
+def register_table(cursor: duckdb.DuckDBPyConnection, name: str, table: pa.Table) -> Iterator[None]:
+    """Make `table` readable under `name` for one block of code."""
+    cursor.register(name, table)
+    try:
+        yield
+    except BaseException:
+        # The error may have aborted the cursor's transaction, whose rollback then removes the name.
+        with suppress(duckdb.TransactionException):
+            cursor.unregister(name)
+        raise
+    cursor.unregister(name)
 
 
 class Slot:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -107,14 +107,18 @@ class Cardinalities:
         changed_rows, prefixes, distinct = changes.get_changed_rows(table.id), _list_prefixes(table), {}
         await engine.apply_queue.wait(changes.last_lsn(table.id), [table])
         parts = list(dict.fromkeys(prefix[-1] for prefix in prefixes))
-        hashes = ", ".join(_write_hash(table, part) for part in parts) or "1"
-        first = await fetch(f"SELECT {hashes} FROM {table.physical_name} LIMIT {_MAX_FETCHED_ROWS + 1}")
+        # DuckDB would read all rows of a view to sample it, but the runs replace only that name.
+        source, names = table.storage_name, table.stored_columns
+        if not tx.uses_columnar_copy:
+            source, names = table.physical_name, tuple(column.name for column in table.columns)
+        hashes = {part: _write_hash(table, names, part) for part in parts}
+        first = await fetch(f"SELECT {', '.join(hashes.values()) or 1} FROM {source} LIMIT {_MAX_FETCHED_ROWS + 1}")
         is_small = len(first) <= _MAX_FETCHED_ROWS
-        rows: int = len(first) if is_small else (await fetch(f"SELECT count(*) FROM {table.physical_name}"))[0][0]
+        rows: int = len(first) if is_small else (await fetch(f"SELECT count(*) FROM {source}"))[0][0]
         if is_small:
             distinct = {one: len(set(map(itemgetter(*map(parts.index, one)), first))) for one in prefixes}
         elif prefixes and rows > 1:
-            for number, *found in await fetch(_build_query(table, prefixes, sample_rows / rows)):
+            for number, *found in await fetch(_build_query(source, hashes, prefixes, sample_rows / rows)):
                 distinct[prefixes[number]] = _extrapolate(rows, *found)
         existing = engine.catalog.tables_by_id
         if len(self._counts) > len(existing) + _MAX_UNLISTED_TABLES:
@@ -136,11 +140,11 @@ def _list_prefixes(table: Table) -> list[_Prefix]:
     return list(dict.fromkeys(prefixes))
 
 
-def _build_query(table: Table, prefixes: list[_Prefix], share: float) -> str:
+def _build_query(source: str, hashes: Mapping[IndexPart, str], prefixes: list[_Prefix], share: float) -> str:
     """Return a query of a `share` of the rows, for each prefix's number and the arguments of :func:`_extrapolate`."""
-    names = {part: f"p{number}" for number, part in enumerate(dict.fromkeys(prefix[-1] for prefix in prefixes))}
-    values = ", ".join(f"{_write_hash(table, part)} AS {name}" for part, name in names.items())
-    source = table.physical_name + (f" TABLESAMPLE {share * 100:.9f}% (system, 1)" if share < 1 else "")
+    names = {part: f"p{number}" for number, part in enumerate(hashes)}
+    values = ", ".join(f"{hashes[part]} AS {name}" for part, name in names.items())
+    source += f" TABLESAMPLE {share * 100:.9f}% (system, 1)" if share < 1 else ""
     sample = f"SELECT (row_number() OVER () - 1) // {_BLOCK_ROWS} AS block, {values} FROM {source}"
     counts = [
         f"SELECT {number}, sum(n), count(*), count_if(blocks = 1), sum(blocks) FROM ("
@@ -151,10 +155,10 @@ def _build_query(table: Table, prefixes: list[_Prefix], share: float) -> str:
     return f"WITH sampled AS MATERIALIZED ({sample}) {' UNION ALL '.join(counts)}"
 
 
-def _write_hash(table: Table, part: IndexPart) -> str:
+def _write_hash(table: Table, names: Sequence[str], part: IndexPart) -> str:
     """Return the SQL for a number that stands for a value, and for those that its collation considers equal."""
     position = table.position[part.column.lower()]
-    value = quote(table.columns[position].name) + (f"[1:{part.length}]" if part.length else "")
+    value = quote(names[position]) + (f"[1:{part.length}]" if part.length else "")
     if collation := duckdb_collation(table.columns[position].type):
         value = f"lower(strip_accents({value}))" if "NOACCENT" in collation else f"lower({value})"
     return f"hash({value})"

@@ -13,6 +13,7 @@ import pyarrow as pa
 
 from aurora_mysql.catalog.duckdb_schema import duckdb_type, quote
 from aurora_mysql.catalog.model import Column, Index, Table
+from aurora_mysql.engine.columnstore.arrow_slots import register_table
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.rows.arrow_rows import arrow_array, arrow_type
 from aurora_mysql.engine.rows.duckdb_values import fetch_all
@@ -82,8 +83,5 @@ def _fetch_matching(table: Table, wanted: pa.Table, condition: str, cursor: duck
     sql = f"SELECT {', '.join(quote(column.name) for column in table.columns)} FROM {table.physical_name} t"
     if not condition:
         return fetch_all(cursor.execute(sql))
-    cursor.register("aurora_wanted_rows", wanted)
-    try:
+    with register_table(cursor, "aurora_wanted_rows", wanted):
         return fetch_all(cursor.execute(f"{sql} SEMI JOIN aurora_wanted_rows k ON {condition}"))
-    finally:
-        cursor.unregister("aurora_wanted_rows")

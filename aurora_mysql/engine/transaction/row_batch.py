@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Collection, Mapping
+from contextlib import ExitStack
 from functools import partial
 from itertools import chain
 
 import duckdb
 
 from aurora_mysql.catalog.duckdb_schema import quote
+from aurora_mysql.engine.columnstore.arrow_slots import register_table
 from aurora_mysql.engine.columnstore.file_errors import is_out_of_memory
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.rows.duckdb_values import fetch_all, fetch_batches
@@ -79,8 +81,8 @@ class RowBatch:
         relation, condition = self.search.build_join(wanted, is_irregular=is_irregular)
         source, join = f"{table.physical_name} t", f"JOIN aurora_wanted_rows k ON {condition}"
         names = ", ".join("NULL" if one.name in self._unread else f"t.{quote(one.name)}" for one in table.columns)
-        cursor.register("aurora_wanted_rows", relation)
-        try:
+        with register_table(cursor, "aurora_wanted_rows", relation), ExitStack() as stack:
+            stack.callback(cursor.abort)
             # This reads only the searched columns, and is all that a check for duplicates usually needs.
             counting = f"SELECT k.n, count(*) FROM {source} {join} GROUP BY 1 ORDER BY 1"
             counts: dict[int, int] = dict(fetch_all(cursor.execute(counting)))
@@ -94,9 +96,6 @@ class RowBatch:
                     break
                 cursor.abort()
                 self.max_rows = min(len(self.rows), self.max_rows) * 3 // 4
-        finally:
-            cursor.abort()
-            cursor.unregister("aurora_wanted_rows")
         covered = [value for number, value in enumerate(values) if number not in counts or value in self.groups]
         self.groups = {value: self.groups.get(value, {}) for value in covered}
         self.size_bytes += len(self.groups) * _VALUE_BYTES

@@ -9,6 +9,7 @@ import pymysql
 import pytest
 
 from aurora_mysql.engine.rowstore import run_source
+from aurora_mysql.engine.transaction import cardinality
 from aurora_mysql.sql.statements.ddl.rows import batches
 from tests.support.exhaustive import mark_seeds
 from tests.support.local_server import query, run_local_server
@@ -221,3 +222,39 @@ def test_kill_ends_a_scan_that_waits_for_its_rows(server, copy, runs, monkeypatc
         assert scanning.exception(10).args[0] == 1317
         may_end.set()
     assert query(runs, "SELECT SUM(id) FROM t") == [(1,)]
+
+
+def test_a_batched_lookup_reports_the_error_of_its_scan(copy, runs, monkeypatch):
+    query(copy, "CREATE TABLE t (id INT PRIMARY KEY, body LONGTEXT)")
+    query(copy, "INSERT INTO t VALUES (1, REPEAT('x', 2000000))")
+    query(runs, "SELECT COUNT(*) FROM t")
+
+    def fail(_):
+        raise run_source.FetchError("the bucket is down")
+
+    with monkeypatch.context() as patch, pytest.raises(pymysql.Error, match="1030"):
+        patch.setattr(run_source.RunSource, "_check_running", fail)
+        query(runs, f"INSERT IGNORE INTO t {NUMBERS} SELECT n, 'a' FROM n")
+    query(runs, f"INSERT IGNORE INTO t {NUMBERS} SELECT n, 'a' FROM n")
+    assert query(runs, "SELECT COUNT(*) FROM t") == [(1000,)]
+
+
+def test_a_rebuild_reads_the_runs_only_on_request(server, copy, runs):
+    query(copy, "CREATE TABLE t (id INT PRIMARY KEY, v INT)")
+    query(copy, "INSERT INTO t VALUES (1, 1), (2, 2)")
+    query(runs, "SELECT COUNT(*) FROM t")
+    assert count_read(server, copy, "ALTER TABLE t MODIFY v VARCHAR(9)")[1] == 0
+    assert count_read(server, runs, "ALTER TABLE t MODIFY v INT")[1] >= 2
+
+
+def test_statistics_sample_the_stored_table_after_an_instant_change(copy, runs, monkeypatch):
+    query(copy, "CREATE TABLE t (id INT PRIMARY KEY, v INT, KEY (v))")
+    query(copy, f"INSERT INTO t {NUMBERS} SELECT n, n % 7 FROM n")
+    query(copy, "ALTER TABLE t RENAME COLUMN v TO w, ADD z INT FIRST")
+    sources, build = [], cardinality._build_query
+    monkeypatch.setattr(cardinality, "_MAX_FETCHED_ROWS", 10)
+    monkeypatch.setattr(cardinality, "_build_query", lambda *given: sources.append(given[0]) or build(*given))
+    for session in (copy, runs):
+        query(session, "ANALYZE TABLE t")
+        assert [row[6] for row in query(session, "SHOW INDEX FROM t")] == [1000, 7]
+    assert int(sources[0][1:]) < int(sources[-1][1:])

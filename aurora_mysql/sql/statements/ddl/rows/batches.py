@@ -14,6 +14,7 @@ from aurora_mysql.catalog.model import Column, Table
 from aurora_mysql.catalog.values.value_types import StorageValue
 from aurora_mysql.catalog.values.wide_decimal import from_bignum, is_wide
 from aurora_mysql.catalog.values.zero_date import FIRST_DAY, LAST_DAY, ZeroDate, decode_day_number
+from aurora_mysql.engine.columnstore.arrow_slots import register_table
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout, arrow_array, arrow_type
 from aurora_mysql.engine.rows.duckdb_values import fetch_all
 from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_cursor
@@ -142,8 +143,5 @@ def _decode_datetime(time_us: int) -> dt.datetime | ZeroDate:
 def register(cursor: duckdb.DuckDBPyConnection, table: Table, batch: pa.Table) -> Iterator[str]:
     """Yield a DuckDB relation that has the batch in the table's physical columns."""
     layout = ArrowLayout(table)
-    cursor.register(_REGISTERED, layout.to_physical(ColumnRows(batch)))
-    try:
+    with register_table(cursor, _REGISTERED, layout.to_physical(ColumnRows(batch))):
         yield f"(SELECT {', '.join(layout.selected)} FROM {_REGISTERED})"
-    finally:
-        cursor.unregister(_REGISTERED)

@@ -22,6 +22,7 @@ from aurora_mysql.catalog.values.value_types import StorageValue
 from aurora_mysql.catalog.values.wide_decimal import is_wide
 from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZeroDate
 from aurora_mysql.engine.auto_increment import AUTO_INCREMENT_LIMIT, max_auto_increment
+from aurora_mysql.engine.columnstore.arrow_slots import register_table
 from aurora_mysql.engine.rows.arrow_rows import arrow_array, arrow_range, arrow_type
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.redo.record import Row
@@ -151,11 +152,8 @@ class RowConverter:
         run, name = self._run, quote(source.name)
         text_sql, text_type = conversion_source(source, column.type)
         stored = f'SELECT CAST(v AS {duckdb_type(source.type)}) AS {name}, n AS "row " FROM {_VALUES}'
-        cursor.register(_VALUES, pa.table({"v": array, "n": arrow_range(len(array))}))
-        try:
+        with register_table(cursor, _VALUES, pa.table({"v": array, "n": arrow_range(len(array))})):
             texts = cursor.sql(f'SELECT {text_sql} FROM ({stored}) ORDER BY "row "').to_arrow_table().column(0)
-        finally:
-            cursor.unregister(_VALUES)
         today = self._now.astimezone(run.zone).date()
         strict = run.strict or source.name.lower() in self._linked
         convert = make_column_converter(

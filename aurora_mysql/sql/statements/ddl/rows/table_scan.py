@@ -20,7 +20,7 @@ from aurora_mysql.engine.rowstore.layout import select_column
 from aurora_mysql.engine.rowstore.run_source import RunSource
 from aurora_mysql.engine.rowstore.value_sizes import measure_long_strings
 from aurora_mysql.engine.transaction.arrow_results import rebuild_duckdb_error
-from aurora_mysql.engine.transaction.run_reads import open_selected, read_on_worker, select_for_runs, try_open_runs
+from aurora_mysql.engine.transaction.run_reads import open_selected, read_on_worker, select_for_runs
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.write_input import create_spool
 from aurora_mysql.errors import ER, MySQLError
@@ -146,16 +146,10 @@ class CopyScan:
 
 @asynccontextmanager
 async def open_scan(run: DdlRun, table: Table, *, is_ordered: bool) -> AsyncIterator[RunScan | CopyScan]:
-    """Yield a scan that sees all visible commits, in key order if `is_ordered`.
-
-    The runs are already in that order, which spares a sort of the whole table.
-    """
+    """Yield a scan that sees all visible commits, in key order if `is_ordered`."""
     with batches.begin_reading(run) as tx, ExitStack() as stack:
         selected, lsn = await select_for_runs(tx, [table]), run.engine.visible_lsn
-        source = open_selected(tx, selected, lsn, stack).get(table.id)
-        if source is None and is_ordered:
-            source = try_open_runs(tx, table, lsn, stack)
-        if source is not None:
+        if (source := open_selected(tx, selected, lsn, stack).get(table.id)) is not None:
             yield RunScan(tx, source, lsn)
             return
     async with _open_copy_scan(run, table, is_ordered=is_ordered) as scan:
