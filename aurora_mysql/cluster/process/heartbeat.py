@@ -51,6 +51,7 @@ class HeartbeatSender:
         self._is_stopped = False
         self._wakeup = threading.Event()
         self._socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+        self._socket.bind(("127.0.0.1", 0))  # the first datagram would bind it to all addresses
         self._thread = threading.Thread(target=self._run, name="heartbeat", daemon=True)
 
     def start(self) -> None:

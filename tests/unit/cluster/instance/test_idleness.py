@@ -42,5 +42,6 @@ def test_the_thread_sends_heartbeats_when_an_idle_loop_stalls() -> None:
         sender.start()
         try:
             assert json.loads(supervisor.recv(4096))["loop_is_at"]
+            assert sender._socket.getsockname()[0] == "127.0.0.1"
         finally:
             sender.stop()
