@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import fcntl
-import itertools
 import logging
 import math
 import shutil
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
 
 import duckdb
@@ -24,7 +22,6 @@ from aurora_mysql.engine.rowstore.catch_up import RedoSource
 from aurora_mysql.engine.rowstore.store_file import FILE_NAME as ROW_STORE_NAME
 from aurora_mysql.errors import AuroraError, StorageError, UnappliableError, VolumeFormatError
 from aurora_mysql.redo.archive import unarchive
-from aurora_mysql.redo.codec import CommitAssembler
 from aurora_mysql.redo.header import find_commit_time
 from aurora_mysql.storage.cache.block_file import INCOMPLETE_MARKER, BlockFile, is_reusable
 from aurora_mysql.storage.cache.fetcher import ChunkFetcher
@@ -34,12 +31,13 @@ from aurora_mysql.storage.quorum.layout import Record
 from aurora_mysql.util import path_checks
 from aurora_mysql.util.discarded import Discarded
 from aurora_mysql.util.durable_files import make_directory, sync_directory, write_durably
+from aurora_mysql.util.formats import Format
 from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 from replicas.checked_file import CheckedFile
 from replicas.checkpointer import IN_PROGRESS_MARKER
 from replicas.history import HISTORY_NAME
 from replicas.rebuild import ReadRedo, RebuildCheck, verify_chunks
-from replicas.replay import install_batch, read_batch
+from replicas.replay import ingest_records
 from replicas.unusable import UNUSABLE, UnusableMark, read_mark
 
 log = logging.getLogger(__name__)
@@ -117,13 +115,14 @@ async def open_engine(
                 file=file,
                 failed_before=failed_before,
                 redo=redo,
+                metadata=await asyncio.to_thread(_read_metadata, source, checkpoints),
             )
             _divide_disk_cache(engine)
             if source.checkpoint is not None and source.checkpoint.redo:
-                await _ingest(engine, unarchive(checkpoints.read_redo(source.checkpoint)))
+                await ingest_records(engine, unarchive(checkpoints.read_redo(source.checkpoint)))
             if (source.is_fallback or not source.is_own) and engine.visible_lsn < first_lsn - 1:
                 await asyncio.to_thread(_verify_history, read_archive, engine.visible_lsn, engine.last_commit_time_us)
-                await _ingest(engine, _read_until(read_archive(engine.visible_lsn + 1), first_lsn - 1))
+                await ingest_records(engine, _read_until(read_archive(engine.visible_lsn + 1), first_lsn - 1))
             if engine.visible_lsn >= first_lsn - 1:
                 return engine
             log.warning("the %s ends at LSN %d, the log begins at %d", source, engine.visible_lsn, first_lsn)
@@ -186,7 +185,7 @@ def _list_checkpoints(checkpoints: CheckpointStore, lazy_above_bytes: float) -> 
     tried: set[int] = set()
     # List again each time: a publisher may have replaced the checkpoints.
     while (checkpoint := checkpoints.find_newest(lambda one: one.lsn not in tried)) is not None:
-        is_lazy, lazy_above_bytes = checkpoint.size_bytes > lazy_above_bytes, math.inf
+        is_lazy, lazy_above_bytes = checkpoint.data_bytes > lazy_above_bytes, math.inf
         if not is_lazy:
             tried.add(checkpoint.lsn)
         yield _Source(checkpoint=checkpoint, is_lazy=is_lazy)
@@ -221,13 +220,18 @@ def _open_file(directory: Path, source: _Source, store: CheckpointStore, options
             store.check_key(checkpoint)
             if not source.is_lazy:
                 verify_chunks(store, checkpoint.redo)
-            if checkpoint.chunks:
+            if checkpoint.chunks and not checkpoint.has_only_runs:
                 _start_from(file, checkpoint, store, is_lazy=source.is_lazy)
         CacheWorker(file, store).start()
     except BaseException:
         file.close()
         raise
     return file
+
+
+def _read_metadata(source: _Source, store: CheckpointStore) -> bytes | None:
+    checkpoint = source.checkpoint
+    return store.read_metadata(checkpoint) if checkpoint is not None and checkpoint.has_only_runs else None
 
 
 def _start_from(file: BlockFile, checkpoint: Checkpoint, store: CheckpointStore, *, is_lazy: bool) -> None:
@@ -268,14 +272,6 @@ def _read_until(records: Iterable[Record], lsn: Lsn) -> Iterator[Record]:
             return
 
 
-async def _ingest(engine: Engine, records: Iterator[Record]) -> None:
-    assembler = CommitAssembler(engine.directory)
-    while (first := await asyncio.to_thread(next, records, None)) is not None:
-        batch, last_lsn = await asyncio.to_thread(read_batch, assembler, itertools.chain([first], records), first.lsn)
-        await install_batch(engine, batch, partial(engine.ingest, vdl=last_lsn))
-    log.info("replayed the archived redo to LSN %d", engine.visible_lsn)
-
-
 def _set_aside(directory: Path, discarded: Discarded) -> None:
     """Move the DuckDB file and its auxiliary files to a subdirectory, which also reports the loss."""
     target = directory / discarded.directory_name
@@ -284,7 +280,9 @@ def _set_aside(directory: Path, discarded: Discarded) -> None:
     make_directory(target)
     if path_checks.exists(directory / INCOMPLETE_MARKER):
         write_durably(target / INCOMPLETE_MARKER, b"")
-    for path in (*directory.glob(FILE_NAME + "?*"), directory / FILE_NAME):
+    # The row store has the only copy of the tables that the DuckDB file lacks.
+    row_store = [directory / ROW_STORE_NAME] if Format.RUN_CHECKPOINTS.is_known else []
+    for path in (*directory.glob(FILE_NAME + "?*"), *row_store, directory / FILE_NAME):
         with suppress(FileNotFoundError):
             path.rename(target / path.name)
     sync_directory(target)

@@ -5,8 +5,9 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 import logging
+import shutil
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import ExitStack, asynccontextmanager, nullcontext, suppress
 from functools import partial
 
@@ -19,7 +20,8 @@ from aurora_mysql.storage.checkpoints.sweep import Sweeper
 from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 from aurora_mysql.util.threads import ThreadPool, create_on_thread
 from replicas.continuation import continue_checkpoint, remove_continuation_files
-from replicas.proof import verify_checkpoint
+from replicas.proof import PROOF_PREFIX, verify_checkpoint
+from replicas.run_checkpoints import RunCheckpoints
 from replicas.run_publisher import RunPublisher
 from replicas.shared_runs import ReadRedo
 
@@ -47,12 +49,14 @@ class Checkpointer:
     Each instance lays out its blocks in its own way, so a *takeover* from another instance stores and proves the whole
     file. It runs in the background, and until it ends, a subprocess applies the redo to the last checkpoint instead.
 
-    With `read_redo`, a checkpoint also has the runs of the large tables.
+    With `read_redo`, a checkpoint also has the runs of the large tables. Once the cluster may and the row store has all
+    tables, the runs take the file's place for good, and no instance needs a takeover.
     """
 
     def __init__(self, engine: Engine, store: CheckpointStore, read_redo: ReadRedo | None = None) -> None:
         shared = engine.row_store.file.shared
         self._runs = None if shared is None or read_redo is None else RunPublisher(engine.row_store, shared, read_redo)
+        self._run_checkpoints = RunCheckpoints(engine, shared, read_redo) if shared and read_redo else None
         self._engine, self._store, self._file = engine, store, engine.column_store.file
         self._lock, self._threads = asyncio.Lock(), ThreadPool(2, "checkpoint")
         self._next_proof_s, self._failures, self._is_suspect = 0.0, 0, False
@@ -65,6 +69,8 @@ class Checkpointer:
         self._may_continue = False
         self._sweeper = Sweeper(store)
         remove_continuation_files(engine)
+        for directory in engine.directory.glob(f"{PROOF_PREFIX}*"):  # a proof has been killed
+            shutil.rmtree(directory, ignore_errors=True)
 
     @property
     def rank(self) -> int:
@@ -74,6 +80,8 @@ class Checkpointer:
         """
         if self._failures >= _MAX_FAILURES:
             return 0
+        if (runs := self._run_checkpoints) is not None and runs.is_required:
+            return 1 if self._engine.row_store.file.run_bytes <= SMALL_FILE_BYTES else 2 + runs.own_lsn
         return 1 if self._file.size() <= SMALL_FILE_BYTES else 2 + max(self._file.base_lsn, self._continued_lsn)
 
     async def take(self, *, needs_proof: bool = False) -> Lsn:
@@ -95,10 +103,7 @@ class Checkpointer:
                 await self._take_over_or_continue(needs_proof)
             # An earlier request's takeover may just have ended, and it has published only that request's LSN.
             if self.takeover is None and await asyncio.to_thread(self._find_newest_complete_lsn) < lsn:
-                if not await asyncio.to_thread(self._needs_takeover):
-                    await self._publish_or_clean_up(needs_proof)
-                else:
-                    await self._take_over_or_continue(needs_proof)
+                await self._take_next(needs_proof)
             elif self.takeover is None and self._runs is not None and not needs_proof:
                 await self._runs.replace_if_behind()
             self._sweeper.start_if_due()
@@ -111,6 +116,18 @@ class Checkpointer:
         for task in filter(None, (self.proof, self.takeover, self._continuation)):
             task.cancel()
 
+    async def _take_next(self, needs_proof: bool) -> None:
+        if (runs := self._run_checkpoints) is not None and await runs.should_take():
+            try:
+                return await self._publish_or_clean_up(partial(self._publish_runs, runs, needs_proof))
+            except StorageError as error:
+                if runs.is_required:
+                    raise
+                log.warning("the checkpoints stay DuckDB files for now: %s", error)
+        if not await asyncio.to_thread(self._needs_takeover):
+            return await self._publish_or_clean_up(partial(self._publish, needs_proof))
+        return await self._take_over_or_continue(needs_proof)
+
     def _needs_takeover(self) -> bool:
         base = self._store.find_base(self._file.base_lsn)
         return base is not None and base.size_bytes > SMALL_FILE_BYTES and base.lsn != self._file.base_lsn
@@ -118,7 +135,8 @@ class Checkpointer:
     async def _take_over_or_continue(self, needs_proof: bool) -> None:
         if self.takeover is None:
             self._may_continue, self._continuation = True, None
-            self.takeover = asyncio.create_task(self._publish_or_clean_up(needs_proof), name="checkpoint-takeover")
+            publish = partial(self._publish, needs_proof)
+            self.takeover = asyncio.create_task(self._publish_or_clean_up(publish), name="checkpoint-takeover")
             await asyncio.wait([self.takeover], timeout=_TAKEOVER_WAIT_S)
         if self._may_continue and not self.takeover.done():
             lsn = self._engine.visible_lsn
@@ -152,11 +170,11 @@ class Checkpointer:
         store.check_history()
         return max((checkpoint.lsn for checkpoint in store.select_complete(store.summarize())), default=Lsn(-1))
 
-    async def _publish_or_clean_up(self, needs_proof: bool) -> None:
+    async def _publish_or_clean_up(self, publish: Callable[[], Awaitable[None]]) -> None:
         marker = self._engine.directory / IN_PROGRESS_MARKER
         try:
             marker.touch()
-            await self._publish(needs_proof)
+            await publish()
             self._failures = 0
         except CheckpointBlockedError:
             self._failures += 1
@@ -174,8 +192,23 @@ class Checkpointer:
         finally:
             marker.unlink(missing_ok=True)
 
+    async def _publish_runs(self, runs: RunCheckpoints, needs_proof: bool) -> None:
+        store, began_s = self._store, time.monotonic()
+        async with self._pinning(partial(runs.upload, *await runs.export())) as new:
+            base = await asyncio.to_thread(store.find_newest, lambda one: one.is_verified and one.has_only_runs)
+            is_proved = base is None or self._should_prove_now(new, base, needs_proof)
+            await (self._prove(new) if is_proved else verify_checkpoint(store, new, self._engine.directory, ()))
+            new = dataclasses.replace(new, created_us=time.time_ns() // 1000, proved=is_proved, checked=not is_proved)
+            runs.record_checkpoint(new)
+            await asyncio.to_thread(store.publish, new)
+        self._engine.copy_keeper.allow_drops()
+        added = len(set(new.all_chunks).difference(() if base is None else base.all_chunks))
+        _log_checkpoint(new, added, began_s)
+
     async def _publish(self, needs_proof: bool) -> None:
         store, began_s = self._store, time.monotonic()
+        if self._engine.column_store.uncopied:
+            raise StorageError("this instance's DuckDB file lacks some tables")
         export = None if self._runs is None else await self._runs.export()
         frozen, lsn, time_us = await self._engine.freeze_file()
         upload = partial(upload_checkpoint, self._file, frozen, store, in_batches=self.takeover is not None)
@@ -201,12 +234,10 @@ class Checkpointer:
                 self._runs.record_checkpoint(lsn)
             await asyncio.to_thread(store.publish, new)
         await asyncio.to_thread(self._file.record_checkpoint, lsn)
-        text = "checkpoint at LSN %d, %d bytes, %d new chunks, %s, took %.1f s"
-        how = "proved" if new.proved else "checked"
-        log.info(text, lsn, new.size_bytes, len(changed), how, time.monotonic() - began_s)
+        _log_checkpoint(new, len(changed), began_s)
 
     def _should_prove_now(self, new: Checkpoint, base: Checkpoint, needs_proof: bool) -> bool:
-        if new.size_bytes <= SMALL_FILE_BYTES or self._is_suspect:
+        if new.data_bytes <= SMALL_FILE_BYTES or self._is_suspect:
             return True
         return self._may_prove() and (needs_proof or is_mostly_new(new, base))
 
@@ -262,3 +293,8 @@ class Checkpointer:
             yield result
         finally:
             await asyncio.shield(asyncio.to_thread(pins.close))
+
+
+def _log_checkpoint(new: Checkpoint, added_chunks: int, began_s: float) -> None:
+    text, how = "checkpoint at LSN %d, %d bytes, %d new chunks, %s, took %.1f s", "proved" if new.proved else "checked"
+    log.info(text, new.lsn, new.data_bytes, added_chunks, how, time.monotonic() - began_s)

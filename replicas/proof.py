@@ -3,6 +3,8 @@
 A proof reads all tables, and DuckDB tests the checksum of each block that it reads. A check loads the catalog and the
 layout of all tables, and tests the checksums of their blocks in the changed chunks. The layout grows with the file, so
 the check of a file with index chunks loads it only to find out whether a block with a wrong checksum is in use.
+
+Both open a checkpoint of runs with its redo. Its proof also compares all rows and indexes with their sums.
 """
 
 from __future__ import annotations
@@ -14,6 +16,7 @@ import os
 import select
 import signal
 import sys
+import tempfile
 import time
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
@@ -50,6 +53,8 @@ _MEMORY_BYTES = 256 << 20
 #: Any other failure, such as an unreachable store or a lack of memory, says nothing about the file.
 _EXIT_DAMAGED = 3
 _DAMAGE_CODES = (_EXIT_DAMAGED, -signal.SIGSEGV, -signal.SIGBUS, -signal.SIGABRT)
+#: Names the temporary directories of the verifications of runs.
+PROOF_PREFIX = "checkpoint.proof."
 _CHECKSUM_SEED, _CHECKSUM_FACTOR = 5381, 0xBF58476D1CE4E5B9
 
 
@@ -147,6 +152,10 @@ def _verify_stored(
     get_locator(options.volume.parent).set_heartbeat_timeout(_MACHINE_TIMEOUT_S)
     store = CheckpointStore(options.volume, cluster_id, backend=options.medium, root=root)
     checkpoint = decode_manifest(manifest, "the new manifest", store.chunks.read_index)
+    if checkpoint.has_only_runs:
+        with tempfile.TemporaryDirectory(prefix=PROOF_PREFIX, dir=options.file.parent) as directory:
+            is_proof = changed is None
+            return asyncio.run(_verify_runs(store, checkpoint, Path(directory), options.time_us, is_proof=is_proof))
     file = StoredFile(ChunkFetcher(store), checkpoint.chunks, checkpoint.size_bytes)
     pages = {page for index in changed or () for page in list_pages(index * CHUNK_BYTES, (index + 1) * CHUNK_BYTES)}
     if is_large := bool(get_index(checkpoint.chunks)):
@@ -163,7 +172,23 @@ def _verify_stored(
             blocks = (file.read(BLOCK_BYTES, locate_page(n)) for n in sorted(_list_pages(connection, table) & pages))
             return not all(map(has_valid_checksum, blocks))
 
-        _verify(connection, options.lsn, options.time_us, needs_scan)
+        return _verify(connection, options.lsn, options.time_us, needs_scan)
+
+
+async def _verify_runs(
+    store: CheckpointStore, checkpoint: Checkpoint, directory: Path, time_us: int, *, is_proof: bool
+) -> None:
+    """Open the checkpoint as a new instance would. The upload has already checked the new files against their sums."""
+    # Loading the engine would double the time of most other verifications.
+    from aurora_mysql.engine.options import EngineOptions  # noqa: PLC0415
+    from replicas.stored_runs import open_stored_runs, prove_runs  # noqa: PLC0415
+
+    options = EngineOptions(duckdb_threads=1, core_threads=1, memory_limit_bytes=_MEMORY_BYTES)
+    async with open_stored_runs(store, checkpoint, directory, options) as engine:
+        if time_us and time_us != engine.last_commit_time_us:
+            raise DamagedFileError(f"its last commit has the time {engine.last_commit_time_us}, not {time_us}")
+        if is_proof:
+            await prove_runs(engine)
 
 
 def _exit_with_parent() -> None:

@@ -34,6 +34,8 @@ class RebuildCheck:
         if checkpoint is not None:
             self.store.check_key(checkpoint)
             verify_chunks(self.store, (*checkpoint.chunks, *checkpoint.redo))
+            for name in checkpoint.omit_optional_runs().run_chunks:
+                self.store.chunks.get_packed(name)
 
     def verify_redo(self, after_lsn: Lsn) -> None:
         next_lsn = after_lsn + 1
@@ -53,7 +55,7 @@ class RebuildCheck:
                 log.warning("the checkpoint at LSN %d can't be used: %s", checkpoint.lsn, error)
                 continue
             stored = StoredFile(ChunkFetcher(self.store), checkpoint.chunks, checkpoint.size_bytes)
-            if block.data and stored.read(BLOCK_BYTES, block.offset) == block.data:
+            if block.data and not checkpoint.has_only_runs and stored.read(BLOCK_BYTES, block.offset) == block.data:
                 raise StorageError(f"the checkpoint at LSN {checkpoint.lsn} has the same damage")
             return
         self.verify(None)

@@ -5,7 +5,11 @@ Decoding and installing each commit in Python would take most of the time of a s
 
 from __future__ import annotations
 
+import asyncio
+import itertools
+import logging
 from collections.abc import Awaitable, Callable, Iterator, Sequence
+from functools import partial
 
 from aurora_mysql.engine.columnstore.backlog import measure_commit
 from aurora_mysql.engine.engine import Engine
@@ -14,6 +18,8 @@ from aurora_mysql.redo.codec import CommitAssembler, is_large_record
 from aurora_mysql.redo.record import Commit
 from aurora_mysql.storage.quorum.layout import Record
 from aurora_mysql.util.lsn import Lsn
+
+log = logging.getLogger(__name__)
 
 _BATCH_COMMITS = 500
 _BATCH_BYTES = 16 << 20
@@ -52,6 +58,15 @@ async def install_batch(engine: Engine, batch: Batch, ingest: Callable[[Sequence
             await ingest([commit])
     engine.collector.collect()
     await ingest([])  # this waits while the stores have no room
+
+
+async def ingest_records(engine: Engine, records: Iterator[Record]) -> None:
+    """Make the commits of an archive visible."""
+    assembler = CommitAssembler(engine.directory)
+    while (first := await asyncio.to_thread(next, records, None)) is not None:
+        batch, last_lsn = await asyncio.to_thread(read_batch, assembler, itertools.chain([first], records), first.lsn)
+        await install_batch(engine, batch, partial(engine.ingest, vdl=last_lsn))
+    log.info("replayed the archived redo to LSN %d", engine.visible_lsn)
 
 
 def _try_install(engine: Engine, record: Record) -> bool:

@@ -103,8 +103,8 @@ def are_runs_behind(checkpoint: Checkpoint, lsn: Lsn, commit_time_us: int, index
     # Without the time of its commit, nothing proves that the checkpoint has the store's history.
     if not commit_time_us or (checkpoint.base_lsn, checkpoint.commit_time_us) != (lsn, commit_time_us):
         return False
-    if (runs := checkpoint.runs) is None:
-        return True
+    if (runs := checkpoint.runs) is None or checkpoint.has_only_runs:
+        return runs is None
     return indexed_tables > runs.indexed_tables or (indexed_tables == runs.indexed_tables and bool(runs.redo))
 
 

@@ -9,8 +9,10 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 
+from aurora_mysql.core._native import FetchError
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.rowstore.warming import Activity
+from aurora_mysql.errors import ChunkUnavailableError, StorageError
 from aurora_mysql.util.lsn import Lsn
 from aurora_mysql.util.timers import sleep_aligned
 from replicas.peer import Peer
@@ -25,6 +27,8 @@ _POLL_S = 0.02
 _ATTEMPTS = 2
 #: An instance whose disk can't hold the row store looks for a new checkpoint this often.
 _ADOPTION_INTERVAL_S = 5.0
+#: A table that the instance has lost in both forms is looked for this often.
+_REOPEN_INTERVAL_S, _WARNING_INTERVAL_S = 1.0, 60.0
 #: A serving reader leaves the shared endpoints when it has been colder than a peer for this long.
 _WITHDRAW_AFTER_S = 5.0
 _COLD_CHECK_INTERVAL_S = 0.25
@@ -47,6 +51,7 @@ class WarmUp:
         self.peers: Sequence[Peer] = ()
         self.is_overdue = False
         self._attempts: Counter[Lsn] = Counter()
+        self._next_adoption_s = self._next_warning_s = 0.0
         self._task: asyncio.Task[None] | None = None
         self._is_current = asyncio.Event()
 
@@ -67,7 +72,7 @@ class WarmUp:
         needs_file = self._warming.needs_file
         while True:
             with suppress(TimeoutError):
-                async with asyncio.timeout(_ADOPTION_INTERVAL_S):
+                async with asyncio.timeout(_REOPEN_INTERVAL_S if self._may_lose_tables else _ADOPTION_INTERVAL_S):
                     await needs_file.wait()
             is_filling = needs_file.is_set()
             try:
@@ -77,16 +82,23 @@ class WarmUp:
             if is_filling:
                 self._warming.allow_large_loads()
 
+    @property
+    def _may_lose_tables(self) -> bool:
+        return bool(self._engine.column_store.uncopied)
+
     async def _fill(self) -> None:
         await self._open_missing()  # this runs while the engine is still replaying the redo
-        await self._is_current.wait()
+        while not self._is_current.is_set():
+            with suppress(TimeoutError):
+                await asyncio.wait_for(self._is_current.wait(), _REOPEN_INTERVAL_S)
+            await self._open_uncopied()  # the instance may need those tables to finish its start
         await self._open_missing()
         # The saved file may have indexes for an ALTER TABLE that never committed.
         apply_prepared_indexes(self._engine)
 
     async def _open_missing(self) -> None:
         await self._engine.row_store.wait_until_caught_up()
-        if not self._warming.lacks_large_tables():
+        if await self._open_uncopied() or not self._warming.lacks_large_tables():
             return
         began_s = time.monotonic()
         try:
@@ -98,8 +110,38 @@ class WarmUp:
         except ADOPTION_ERRORS as error:
             log.info("the row store of the last checkpoint can't be opened: %s", error)
 
+    async def _open_uncopied(self) -> bool:
+        """Open the tables that nothing but a checkpoint has, and return whether there were any."""
+        row_store = self._engine.row_store
+        await row_store.wait_until_caught_up()
+        if not row_store.lacks_uncopied_tables():
+            return False
+        began_s, lsn = time.monotonic(), None
+        try:
+            if lsns := await self._adopter.list_complete_lsns(row_store.file.position[0]):
+                # Damage may show only later, so each attempt that was in vain makes an older checkpoint more likely.
+                lsn = min(lsns, key=lambda one: (self._attempts[one] // _ATTEMPTS, -one))
+                self._attempts = Counter({one: self._attempts[one] + (one == lsn) for one in lsns})
+                await self._adopter.adopt(lsn, replaces=False)
+                log.info("opened the row store of the checkpoint at LSN %d in %.1f s", lsn, time.monotonic() - began_s)
+        except ADOPTION_ERRORS as error:
+            if lsn is not None and isinstance(error, FetchError | ChunkUnavailableError):
+                self._attempts[lsn] -= 1
+            if began_s >= self._next_warning_s:
+                log.warning("some tables are unavailable, because no checkpoint can be opened: %s", error)
+                self._next_warning_s = began_s + _WARNING_INTERVAL_S
+        return True
+
     async def _follow_checkpoints(self) -> None:
         """Replace this instance's own runs by those of a new checkpoint, unless the disk has room for both."""
+        engine = self._engine
+        if await self._open_uncopied() or time.monotonic() < self._next_adoption_s:
+            return
+        self._next_adoption_s = time.monotonic() + _ADOPTION_INTERVAL_S / 2
+        if engine.row_store.file.holds_all and not engine.columnar_copies.may_drop:
+            with suppress(StorageError):  # the next call tries again
+                if await asyncio.to_thread(self._shared.checkpoints.has_run_checkpoint):
+                    engine.copy_keeper.allow_drops()
         if not self._shared.is_overflowing:
             return
         file = self._engine.row_store.file

@@ -58,7 +58,7 @@ class RestorePoint:
     ) -> None:
         self.base, self._min_lsn, self._has_later_commits = base, min_lsn, has_later_commits
         self.lsn, self.time_us = base.lsn, base.time_us
-        self._store, self._read, self._vdl, self._until_us = store, read, vdl, until_us
+        self.store, self._read, self._vdl, self._until_us = store, read, vdl, until_us
 
     @property
     def max_lsn(self) -> Lsn:
@@ -77,7 +77,7 @@ class RestorePoint:
 
     def write_file(self, target: Path) -> None:
         """Write the DuckDB file of `base` to `target`. Nothing is written for the empty database."""
-        self._store.write_file(self.base, target)
+        self.store.write_file(self.base, target)
 
     def records(self) -> Iterator[Record]:
         """Yield the records of the complete commits after the file of `base`, in order.
@@ -86,7 +86,7 @@ class RestorePoint:
             StorageError: if a required record can't be read.
         """
         if self.base.redo:
-            yield from unarchive(self._store.read_redo(self.base))
+            yield from unarchive(self.store.read_redo(self.base))
         yield from self._read_redo()
 
     def _read_redo(self) -> Iterator[Record]:

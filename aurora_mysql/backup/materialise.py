@@ -8,9 +8,11 @@ The first line of standard input is the cluster's root key, or empty. :class:`Re
 from __future__ import annotations
 
 import argparse
+import asyncio
 import itertools
 import os
 import sys
+import tempfile
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import closing
 from pathlib import Path
@@ -36,6 +38,7 @@ from aurora_mysql.engine.columnstore.file_errors import is_spill_failure
 from aurora_mysql.engine.columnstore.row_widths import VECTOR_ROWS, RowWidths
 from aurora_mysql.engine.columnstore.snapshot import describe
 from aurora_mysql.engine.keys import Key
+from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.duckdb_values import convert_fetched, fetch_batches
 from aurora_mysql.engine.rowstore.load_policy import LARGE_TABLE_ROWS
@@ -51,6 +54,8 @@ from aurora_mysql.util.formats import Formats
 from aurora_mysql.util.private_files import keep_files_private
 from aurora_mysql.util.redaction import redact, redacted_traceback
 from aurora_mysql.util.unused_packages import hide_pandas
+from replicas.replay import ingest_records
+from replicas.stored_runs import open_stored_runs, require_all_tables
 
 #: Each batch scans the keys of the tables in which it replaces rows.
 _BATCH_COMMITS = 50_000
@@ -79,6 +84,11 @@ def materialise(
     Raises:
         StorageError: if a chunk or a record can't be read, or the redo can't be applied.
     """
+    if state.base.has_only_runs:
+        options = EngineOptions(duckdb_threads=threads, core_threads=1, memory_limit_bytes=memory_bytes)
+        with tempfile.TemporaryDirectory(dir=store_file.parent) as directory:
+            asyncio.run(_copy_from_runs(state, Path(directory), options, storage_names)).rename(store_file)
+        return
     state.write_file(store_file)
     column_store = ColumnStore(
         store_file, threads=threads, memory_limit_bytes=memory_bytes, bootstrap=bootstrap, root=root
@@ -90,6 +100,21 @@ def materialise(
     except SkippedRowsError:
         store_file.unlink(missing_ok=True)
         materialise(state, store_file, threads=threads, memory_bytes=memory_bytes, root=root)
+
+
+async def _copy_from_runs(
+    state: RestorePoint, directory: Path, options: EngineOptions, storage_names: Collection[str] | None
+) -> Path:
+    """Apply the redo to the runs, and return a DuckDB file with copies of the tables."""
+    async with open_stored_runs(state.store, state.base, directory, options, bootstrap) as engine:
+        await ingest_records(engine, state.records())
+        require_all_tables(engine)
+        await engine.apply_queue.wait(engine.visible_lsn)  # a build would store the pending commits as a delta
+        for table in engine.catalog.tables.values():
+            if storage_names is None or table.storage_name in storage_names:
+                await engine.copy_keeper.build(table, is_final=True)
+        await engine.checkpoint()
+    return engine.column_store.path
 
 
 def replay(

@@ -98,7 +98,7 @@ def create_from_checkpoint(
     """
     cluster_id = str(uuid.uuid4())
     store = CheckpointStore(target / "volume", cluster_id, root=root)
-    source_state, is_large = base, base.size_bytes > MAX_COPIED_BYTES
+    source_state, is_large = base, base.data_bytes > MAX_COPIED_BYTES
     if redo_chunks is not None:
         base = dataclasses.replace(base, redo=(), redo_bytes=0)
     names, shared = list(dict.fromkeys(base.all_chunks)), share and not reencrypt
@@ -108,9 +108,9 @@ def create_from_checkpoint(
     elif bucket is None:
         missing = _share_chunks(store, source, names, progress, may_defer=is_large) if share else names
         _copy_chunks(store, source, missing, progress)
-        shared, runs = share and not missing, list(base.run_chunks)
+        shared, runs = share and not missing, list(base.optional_chunks)
         missing = _share_chunks(store, source, runs, _check_only(progress), may_defer=is_large) if share else runs
-        base = base if store.chunks.copy_runs(source, missing) else base.omit_runs()
+        base = base if store.chunks.copy_runs(source, missing) else base.omit_optional_runs()
     if redo_chunks is not None:
         stored: list[str] = []
         redo_bytes = 0
@@ -129,7 +129,7 @@ def create_from_checkpoint(
         snapshot_name = ""
     elif not _try_use_bucket(store, bucket, source_state, snapshot_name):
         _copy_chunks(store, source, names, progress)
-        store.chunks.copy_runs(source, base.run_chunks)
+        store.chunks.copy_runs(source, base.optional_chunks)
         snapshot_name, shared = "", False
     return CreatedCluster(cluster_id, lsn, time_us, len(names), shared, snapshot_name)
 

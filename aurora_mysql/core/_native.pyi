@@ -962,9 +962,16 @@ class Store:
         """Return the root and the files of tables with their notes, unless one has got a new definition."""
     def open_shared(self, root: bytes) -> tuple[tuple[Lsn, int], list[SavedTable]]:
         """Return the position and the tables of an export."""
+    def reseal_shared(self, root: bytes, secret: bytes, write: Callable[[str, int, bytes], object]) -> bytes:
+        """Copy an export to new files under another secret, and return its root.
+
+        `write` gets the name, the number and the content of each part. Raises its errors, StoreError or FetchError.
+        """
     def list_files(self) -> list[RunFile]: ...
     def set_overflow(self, is_overflowing: bool, merges_remote_files: bool) -> None:
         """Say whether the caller evicts files to make room, and whether merges may read those that are not local."""
+    def keep_snapshots(self) -> None:
+        """Keep the versions of old snapshots from now on, whatever space and time they cost."""
     def maintain_cache(self, is_needed: bool) -> bool:
         """Write, index or empty some of the disk cache. Return True if more work is left."""
     def note_change(self) -> None:
@@ -1031,11 +1038,13 @@ class Table:
         indexes: Sequence[int | None],
         added: _Batch | None,
         lsn: Lsn,
+        snapshots: Sequence[Lsn] = ...,
         is_fork: bool = False,
     ) -> Table:
         """Return the same rows under a new definition, which replaces this one from the commit `lsn` on.
 
-        With `is_fork`, this table stays, and the result is an independent one that needs `finish_load`.
+        With `is_fork`, this table stays, and the result is an independent one. The older `snapshots` can still open a
+        `RunView` of the result.
 
         `columns` and `indexes` have the old position of each column and the old number of each secondary index, or None
         for a new one. `added` is one row with the values of the new columns. A new index needs a build.

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -24,13 +24,15 @@ from aurora_mysql.engine.backpressure import Backpressure
 from aurora_mysql.engine.change_log import ChangeLogs
 from aurora_mysql.engine.client_session import ClientSession, NoSession
 from aurora_mysql.engine.collector import Collector
+from aurora_mysql.engine.columnar_copies import ColumnarCopies
 from aurora_mysql.engine.columnstore.abandoned_queries import AbandonedQueries
 from aurora_mysql.engine.columnstore.admission import AdmissionControl
-from aurora_mysql.engine.columnstore.applier import Applier
+from aurora_mysql.engine.columnstore.applier import AppliedState, Applier
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
 from aurora_mysql.engine.columnstore.database import Bootstrap, ColumnStore
 from aurora_mysql.engine.columnstore.table_sizes import TableSizes
 from aurora_mysql.engine.commit_log import CommitLog, WritableVolume, is_large
+from aurora_mysql.engine.copy_keeper import CopyKeeper
 from aurora_mysql.engine.core_notices import CoreNotices
 from aurora_mysql.engine.index_keeper import IndexKeeper
 from aurora_mysql.engine.ingested_schema import IngestedSchemaChanges
@@ -45,7 +47,7 @@ from aurora_mysql.engine.rows.temporary_tables import TemporaryRows
 from aurora_mysql.engine.rowstore import load_policy
 from aurora_mysql.engine.rowstore.catch_up import RedoSource
 from aurora_mysql.engine.rowstore.row_store import BULK_ROWS, RowStore
-from aurora_mysql.engine.rowstore.run_source import RunScans
+from aurora_mysql.engine.rowstore.run_source import RunScans, record_values
 from aurora_mysql.engine.schema_changes import SchemaChanges
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.xa.registry import XaRegistry
@@ -86,6 +88,7 @@ class Engine:
         file: BlockFile | None = None,
         failed_before: range = range(0),
         redo: RedoSource | None = None,
+        metadata: bytes | None = None,
     ) -> None:
         self.instance_id = instance_id
         self.options = options
@@ -97,7 +100,9 @@ class Engine:
             bootstrap=bootstrap,
             root=options.root_key,
             file=file,
+            metadata=metadata,
         )
+        self.columnar_copies = ColumnarCopies(self.column_store, lambda: self.catalog)
         self._applier = Applier(self.column_store, failed_before, load_policy.LARGE_TABLE_ROWS, options.formats)
         self.local_indexes, self.sorted_keys = self._applier.indexes, self._applier.sorted_keys
         # Admission control limits the threads used by statements. The engine's own calls bypass it.
@@ -161,6 +166,7 @@ class Engine:
             get_catalog=lambda: self.catalog,
             keys_of=self.keys_of,
             get_horizon_lsn=self.native.core.get_horizon_lsn,
+            list_snapshots=lambda lsn: [one[1] for one in self.native.core.list_views_before(lsn)],
             on_readable=self._publish_table,
             take_native_hits=self.native.core.take_hits,
         )
@@ -179,7 +185,9 @@ class Engine:
             lambda: self.catalog,
             self.ingested_schema.tables_changed_between,
             self.collector.collect,
+            self.columnar_copies,
         )
+        self.copy_keeper = CopyKeeper(self, self._applier)
         self.schema = SchemaChanges(self, self._swap_catalog)
         self.xa = XaRegistry(self)
         self._publish()
@@ -195,12 +203,13 @@ class Engine:
         file: BlockFile | None = None,
         failed_before: range = range(0),
         redo: RedoSource | None = None,
+        metadata: bytes | None = None,
     ) -> Engine:
         """Open or create the column store in `directory`, start the applier, and return the engine as a reader.
 
         `file` is the DuckDB file, if the caller has opened it over the chunk store. `failed_before` has the LSNs of
         the redo that made the instance exit last time (see :class:`CrashedTables`). With `redo`, the row store
-        survives the process.
+        survives the process. With the `metadata` of a checkpoint of runs, a new file begins at that checkpoint.
         """
         engine = cls(
             directory,
@@ -210,8 +219,10 @@ class Engine:
             file=file,
             failed_before=failed_before,
             redo=redo,
+            metadata=metadata,
         )
         engine.core_notices = CoreNotices(engine)
+        engine.copy_keeper.start()
         await engine.row_store.open()
         engine.collector.start()
         engine.apply_queue.start()
@@ -275,6 +286,15 @@ class Engine:
 
     def _publish_table(self, table_id: int, table: NativeTable | None) -> None:
         self.native.core.publish_table(table_id, None if table_id in self.crashed else table)
+        if table is not None:
+            self._record_values([table_id])
+
+    def _record_values(self, table_ids: Iterable[int]) -> None:
+        """Update the statistics that the applier collects only for the tables that it has a copy of."""
+        for table_id in table_ids if self.column_store.uncopied else ():
+            stored = self.row_store.table(table_id)
+            if stored and stored.copy and stored.readable and self.columnar_copies.lacks(stored.keys.table):
+                record_values(stored.copy, stored.readable, self.layout_of(stored.keys.table))
 
     def catalog_of(self, ctx: ClientSession) -> Catalog:
         """Return the catalog with the schema changes of the session's open transaction."""
@@ -328,6 +348,7 @@ class Engine:
         for table_id in self.crashed:
             self._publish_table(table_id, None)
         self.row_store.applied(batches)
+        self._record_values({table_id for batch in batches for table_id in batch.tables})
         if self._log is not None:
             self.backpressure.apply_to(self._log.pipeline)
 
@@ -379,6 +400,7 @@ class Engine:
             self.auto_increment.record_commit(batch)
         self.row_store.add(batch)
         self.apply_queue.add(batch)
+        self.columnar_copies.record_changes(batch)
         if self._log is None:
             self.collector.installer.set_backlogged(not self.backpressure.has_room(for_large=False))
             return
@@ -401,6 +423,7 @@ class Engine:
                 if commit.lsn <= self.collector.lsn:
                     continue
                 if commit.schema is not None:
+                    await self.row_store.prepare_schema_change(commit.schema)
                     self.ingested_schema.add(self.collector.lsn, commit)
                 batch = self._ingest(commit, vdl)
                 if commit.schema is not None:
@@ -506,8 +529,16 @@ class Engine:
             frozen = await create_on_thread(self.executor, file.freeze, file.thaw)
             return frozen, queue.checkpointed_lsn, queue.checkpointed_time_us
 
+    async def describe_state(self) -> AppliedState:
+        """Return the catalog, the counters and the statistics at an LSN from `visible_lsn` on."""
+        states = list[AppliedState]()
+        await self.apply_queue.wait(self.visible_lsn, ())
+        await self.apply_queue.run(lambda: states.append(self._applier.describe_state()))
+        return states[0]
+
     async def close(self) -> None:
         """Roll back open transactions, stop the applier and close DuckDB."""
+        await self.copy_keeper.close()
         self.native.take_back_all()
         self.core_notices.close()
         for handle in self.transactions:

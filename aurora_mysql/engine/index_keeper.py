@@ -57,6 +57,7 @@ class IndexKeeper:
     async def review(self, now_s: float) -> None:
         indexes = self._indexes
         names = indexes.unindexed.union(filter(indexes.is_large, list(indexes.rows)))
+        names -= self._applier.column_store.uncopied.keys()
         tables = [one for one in self._applier.catalog.tables.values() if one.storage_name in names] if names else []
         uncovered = [one.storage_name for one in tables if self._get_coverage(one) is Coverage.NONE]
         self._uncovered_since_s = {name: self._uncovered_since_s.get(name, now_s) for name in uncovered}

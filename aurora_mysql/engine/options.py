@@ -44,6 +44,8 @@ class EngineOptions:
         lock_wait_timeout_s: default of innodb_lock_wait_timeout.
         metadata_wait_timeout_s: default of lock_wait_timeout.
         commit_timeout_s: how long a commit waits for the write quorum before the client gets an error.
+        keeps_columnar_copies: without it, a table gets a columnar copy only on request. Nothing but a checkpoint of
+            runs can then replace a lost row store.
         root_key: the key for DuckDB's files in an encrypted cluster.
         formats: tells which new formats may be written.
     """
@@ -68,6 +70,7 @@ class EngineOptions:
     lock_wait_timeout_s: float = 50.0
     metadata_wait_timeout_s: float = 31_536_000.0
     commit_timeout_s: float = 10.0
+    keeps_columnar_copies: bool = True
     root_key: RootKey | None = None
     formats: Formats = _ALL_FORMATS
 

@@ -20,6 +20,7 @@ import duckdb
 
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.core._native import Core
+from aurora_mysql.engine.columnar_copies import ColumnarCopies
 from aurora_mysql.engine.columnstore.abandoned_queries import AbandonedQueries
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
 from aurora_mysql.engine.columnstore.database import ColumnStore
@@ -40,6 +41,8 @@ _VIEW_POLL_S = 0.005
 class _View:
     lsn: Lsn
     catalog: Catalog
+    #: The `ColumnarCopies.version` before its first snapshot.
+    copies_version: int
     snapshot: Snapshot | None = None
     #: A second snapshot that runs no user's query. A failed query ends DuckDB's transaction, and this one survives.
     reserve: Snapshot | None = None
@@ -64,6 +67,7 @@ class ReadViews:
     get_catalog: Callable[[], Catalog]
     find_changed_tables: Callable[[Lsn, Lsn], frozenset[int]]
     collect: Callable[[], Lsn]
+    copies: ColumnarCopies
     _views: dict[int, _View] = field(default_factory=dict)
 
     def __contains__(self, view_id: int) -> bool:
@@ -90,6 +94,10 @@ class ReadViews:
     def get_snapshot(self, view_id: int) -> Snapshot | None:
         view = self._views.get(view_id)
         return None if view is None else view.snapshot
+
+    def get_copies_version(self, view_id: int) -> int | None:
+        view = self._views.get(view_id)
+        return None if view is None else view.copies_version
 
     def get_reserve(self, view_id: int) -> Snapshot | None:
         view = self._views.get(view_id)
@@ -151,7 +159,7 @@ class ReadViews:
     def _watch(self, view_id: int, lsn: Lsn) -> _View | None:
         view = self._views.get(view_id)
         if view is None and self.core.watch_view(view_id, lsn):
-            view = self._views[view_id] = _View(lsn, self.get_catalog())
+            view = self._views[view_id] = _View(lsn, self.get_catalog(), self.copies.version)
         return view if view is not None and view.lsn == lsn else None
 
     async def _pin(self, view_id: int, lsn: Lsn) -> None:

@@ -123,8 +123,10 @@ class SchemaChanges:
                 counters=dict(counters or {}),
                 schema=SchemaChange(delta, list(statements), self._engine.catalog.inverse(delta)),
             )
+            assert commit.schema is not None
+            await self._engine.row_store.prepare_schema_change(commit.schema, ctx)
             self._engine.commit_log.annotate(commit, ctx)
-            if statements and commit.schema is not None:
+            if statements:
                 with Waiting(ctx, Wait.DUCKDB):
                     lsn = await self._engine.apply_queue.run_schema_change(
                         commit.schema, partial(self._log, commit, ctx)

@@ -12,6 +12,7 @@ from aurora_mysql.engine.auto_increment import AutoIncrement
 from aurora_mysql.engine.backpressure import Backpressure
 from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.collector import Collector
+from aurora_mysql.engine.columnar_copies import ColumnarCopies
 from aurora_mysql.engine.columnstore.abandoned_queries import AbandonedQueries
 from aurora_mysql.engine.columnstore.admission import AdmissionControl
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
@@ -47,6 +48,7 @@ class EngineState(Protocol):
     write_guard: Callable[[ClientSession], None] | None
 
     column_store: ColumnStore
+    columnar_copies: ColumnarCopies
     apply_queue: ApplyQueue
     local_indexes: LocalIndexes
     sorted_keys: SortedKeys

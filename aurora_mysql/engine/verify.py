@@ -48,7 +48,7 @@ async def find_mismatched_keys(engine: Engine, ctx: ClientSession, table: Table)
         NotComparedError: writes have repeatedly ended the snapshot.
     """
     for attempt in range(1, _ATTEMPTS + 1):
-        if (stored := await _find_readable(engine, ctx, table)) is None:
+        if (stored := await _find_readable(engine, ctx, table)) is None or engine.columnar_copies.lacks(table):
             break
         try:
             return await _compare(engine.begin(ctx, isolation="REPEATABLE-READ"), stored)
@@ -75,7 +75,7 @@ async def _open_runs(tx: Transaction, table: Table, stack: ExitStack) -> RunSour
 
 
 async def _compare(tx: Transaction, stored: TableRows) -> list[Key]:
-    tx.requires_columnar_copy = True
+    tx.forced_columnar_copy = True
     try:
         sums: Counter[int] = Counter()
         for sign, read in ((1, _read_duckdb), (-1, _read_row_store)):
@@ -135,7 +135,7 @@ async def _read_row_store(tx: Transaction, stored: TableRows) -> AsyncGenerator[
                     await time_slice.yield_now()
 
 
-async def find_mismatched_indexes(engine: Engine, ctx: ClientSession, table: Table) -> list[str]:
+async def check_row_store(engine: Engine, ctx: ClientSession, table: Table) -> list[str]:
     """Return a message for each index of the row store that lacks an entry or has a wrong one, and for wrong rows.
 
     Raises:
@@ -164,6 +164,6 @@ async def find_mismatched_indexes(engine: Engine, ctx: ClientSession, table: Tab
     return [
         f"The row store's index of ({', '.join(layout.list_index_columns(number))}) doesn't match its rows"
         if number
-        else "The row store's rows don't have the checksums that their commits have led to"
+        else "The row store's rows don't match their checksums"
         for number in numbers
     ]

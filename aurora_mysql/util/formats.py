@@ -7,6 +7,7 @@ be written. cluster/state/format_activation.py takes both steps. See "Adding a f
 from __future__ import annotations
 
 import json
+import os
 from abc import ABC, abstractmethod
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -28,6 +29,11 @@ class Format(StrEnum):
         member._value_ = name
         member.release = release
         return member
+
+    @property
+    def is_known(self) -> bool:
+        """False for an unfinished format, unless `PREVIEW_VARIABLE` names it."""
+        return self in READABLE_FORMATS
 
     #: Manifests that list their chunks through index chunks.
     INDEX_CHUNKS = "index_chunks", "0.6.0"
@@ -51,10 +57,15 @@ class Format(StrEnum):
     POSTGRESQL_GRANTS = "postgresql_grants", "0.7.0"
     #: Checkpoints with the runs of the row store.
     SHARED_RUNS = "shared_runs", "0.7.0"
+    #: Checkpoints that are runs alone, and DuckDB files that lack tables.
+    RUN_CHECKPOINTS = "run_checkpoints", "0.7.0"
 
 
+#: A process neither activates nor reads an unfinished format, unless this environment variable names it.
+PREVIEW_VARIABLE = "AURORA_MYSQL_PREVIEW_FORMATS"
+_UNFINISHED = {Format.RUN_CHECKPOINTS}.difference(os.environ.get(PREVIEW_VARIABLE, "").split(","))
 #: The names of the formats that this process can read.
-READABLE_FORMATS = frozenset(one.value for one in Format)
+READABLE_FORMATS = frozenset(one.value for one in Format if one not in _UNFINISHED)
 
 
 class Requirement(TypedDict, total=False):

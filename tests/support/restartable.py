@@ -46,11 +46,11 @@ class Restartable:
         self.checkpoints = None
         self.options = replace(EngineOptions(memory_limit_bytes=256 << 20, duckdb_threads=1), **options)
 
+    async def open_engine(self, redo: RedoSource) -> Engine:
+        return await Engine.open(self.path, instance_id="one", options=self.options, bootstrap=bootstrap, redo=redo)
+
     async def start(self) -> None:
-        redo = RedoSource(self.volume.id, self.volume.read, self.checkpoints)
-        engine = self.engine = await Engine.open(
-            self.path, instance_id="one", options=self.options, bootstrap=bootstrap, redo=redo
-        )
+        engine = self.engine = await self.open_engine(RedoSource(self.volume.id, self.volume.read, self.checkpoints))
         fetch = engine.row_store.loader._fetch
         engine.row_store.loader._fetch = lambda stored: self.loads.append(stored.keys.table.name) or fetch(stored)
         vdl = self.volume.records[-1].lsn if self.volume.records else 0

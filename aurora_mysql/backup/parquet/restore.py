@@ -29,7 +29,7 @@ def restore_source(source: Source, path: Path, root: RootKey | None, memory_byte
         ConfigError: the disk is too full.
     """
     with _open_point(source, path.parent, root) as point:
-        needed_bytes = point.base.size_bytes + point.base.redo_bytes + _SPARE_DISK_BYTES
+        needed_bytes = point.base.data_bytes + point.base.redo_bytes + _SPARE_DISK_BYTES
         if shutil.disk_usage(path.parent).free < needed_bytes:
             raise ConfigError(f"{path.parent.parent} needs {needed_bytes >> 20} MiB free for a temporary copy")
         materialise(point, path, threads=1, memory_bytes=memory_bytes, root=root)

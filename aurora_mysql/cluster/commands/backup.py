@@ -525,7 +525,7 @@ def _snapshot_to_json(name: str, snapshot: Checkpoint) -> _ListedSnapshot:
         "time": format_instant(snapshot.time_us),
         "created": format_instant(snapshot.created_us),
         "cluster_id": snapshot.cluster_id,
-        "file_bytes": snapshot.size_bytes,
+        "file_bytes": snapshot.data_bytes,
         "redo_bytes": snapshot.redo_bytes,
     }
 

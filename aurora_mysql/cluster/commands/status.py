@@ -134,6 +134,7 @@ def format_status(document: StatusDocument) -> str:
         lines.append(_format_field("auto-pause", text))
     lines += ["", *_format_instances(document["instances"], endpoints["instances"])]
     lines += [*_format_caches(document["instances"]), *_format_unfit_tables(document["instances"])]
+    lines += _format_uncopied_tables(document["instances"])
     if "machines" in document:
         lines += ["", *format_machines(document["machines"])]
     if (volume := document["volume"]) is not None:
@@ -188,6 +189,14 @@ def _format_unfit_tables(instances: Sequence[InstanceStatus]) -> list[str]:
     return [
         f"{table} doesn't fit in the row store of {', '.join(names)}, so its lookups are slow: increase {limit}"
         for (table, limit), names in places.items()
+    ]
+
+
+def _format_uncopied_tables(instances: Sequence[InstanceStatus]) -> list[str]:
+    return [
+        f"{item['id']} scans {one['table']} without a columnar copy: {one['reason']}"
+        for item in instances
+        for one in item.get("uncopied_tables", ())
     ]
 
 

@@ -110,6 +110,9 @@ class InstanceReporter:
             "row_store": warming.activity.value,
             "has_tables": warming.has_tables,
             "unfit_tables": [{"table": name, "limit": limit} for name, limit in engine.row_store.loader.list_unfit()],
+            "uncopied_tables": [
+                {"table": name, "reason": reason} for name, reason in engine.columnar_copies.scanned_without_copy
+            ],
             "row_store_cache": {
                 "hit_percent": round(100 * (1 - fetches.blocks / reads), 1) if reads else None,
                 "fetches": fetches.requests,

@@ -257,6 +257,7 @@ class InstanceHandle:
             "has_tables": self.has_tables,
             "row_store_cache": self.heartbeat.get("row_store_cache"),
             "unfit_tables": self.heartbeat.get("unfit_tables", []),
+            "uncopied_tables": self.heartbeat.get("uncopied_tables", []),
             "checkpoint_hold": self.heartbeat.get("checkpoint_hold"),
             "discarded": self.heartbeat.get("discarded", []),
             "log_problems": self.heartbeat.get("log_problems", []),

@@ -14,6 +14,7 @@ from aurora_mysql.cluster.process.status_document import (
     EngineStatus,
     InstanceResources,
     Role,
+    UncopiedTable,
     UnfitTable,
 )
 from aurora_mysql.util.discarded import DiscardedDocument
@@ -33,6 +34,7 @@ class CacheReport(TypedDict, total=False):
     row_store: str
     has_tables: bool
     unfit_tables: Sequence[UnfitTable]
+    uncopied_tables: Sequence[UncopiedTable]
     row_store_cache: DiskCacheReport
     is_overdue: bool
 

@@ -57,6 +57,13 @@ class DiskCacheReport(TypedDict):
     unmerged_runs: int
 
 
+class UncopiedTable(TypedDict):
+    """A table that queries have scanned without a columnar copy."""
+
+    table: str
+    reason: str
+
+
 class UnfitTable(TypedDict):
     """A table doesn't fit in an instance's row store. `limit` is the setting to raise, or "the free disk space"."""
 
@@ -90,6 +97,7 @@ class InstanceStatus(InstanceSummary, total=False):
     row_store: str | None
     has_tables: bool
     unfit_tables: Sequence[UnfitTable]
+    uncopied_tables: Sequence[UncopiedTable]
     row_store_cache: DiskCacheReport | None
     checkpoint_hold: CheckpointHold | None
     #: What keeps its logs from being written, retained or exported.

@@ -10,39 +10,54 @@ from __future__ import annotations
 import logging
 import sys
 from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import nullcontext
+from dataclasses import replace
 from functools import partial
 from typing import NamedTuple
 
 import duckdb
 import msgpack
+import pyarrow as pa
 
 from aurora_mysql.catalog.model import Catalog, Table
 from aurora_mysql.engine.columnstore.apply_sql import RowStatements
 from aurora_mysql.engine.columnstore.batch_writer import BatchWriter, TableStates, get_max_delta_bytes
+from aurora_mysql.engine.columnstore.copy_changes import (
+    BuildWriter,
+    CopyBuild,
+    abandon_build,
+    add_rows,
+    begin_build,
+    drop_copy,
+    finish_build,
+    remove_unfinished_copy,
+)
 from aurora_mysql.engine.columnstore.crashed_tables import CrashedTables
-from aurora_mysql.engine.columnstore.database import ColumnStore
+from aurora_mysql.engine.columnstore.database import UNCOPIED_KEY, ColumnStore
 from aurora_mysql.engine.columnstore.delta import Delta
 from aurora_mysql.engine.columnstore.delta_tables import DeltaTables
-from aurora_mysql.engine.columnstore.key_upgrade import load_irregular_values, upgrade_keys
+from aurora_mysql.engine.columnstore.key_upgrade import CURRENT_MARKERS, load_irregular_values, upgrade_keys
 from aurora_mysql.engine.columnstore.local_indexes import LocalIndexes
 from aurora_mysql.engine.columnstore.row_widths import RowWidths
 from aurora_mysql.engine.columnstore.schema_statements import (
     find_drops,
+    list_added_values,
     list_affected,
     list_created,
     list_dropped,
+    list_runnable,
     may_copy_rows,
 )
 from aurora_mysql.engine.columnstore.sorted_keys import SortedKeys
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
-from aurora_mysql.engine.columnstore.value_stats import init_value_stats
+from aurora_mysql.engine.columnstore.value_stats import inherit_value_stats, init_value_stats
 from aurora_mysql.engine.commit_log import is_large
 from aurora_mysql.engine.rows.case_stats import CaseStats
 from aurora_mysql.errors import StorageError, UnappliableError
-from aurora_mysql.redo.record import Commit, SchemaChange
-from aurora_mysql.redo.spilled_changes import measure_change
+from aurora_mysql.redo.catalog_codec import encode_catalog
+from aurora_mysql.redo.record import Commit, SchemaChange, TableChange
+from aurora_mysql.redo.spilled_changes import count_inserted, measure_change
 from aurora_mysql.util.formats import FixedFormats, Formats
 from aurora_mysql.util.gil import yield_gil
 from aurora_mysql.util.lsn import ZERO_LSN, Lsn
@@ -72,6 +87,14 @@ class _Batch(NamedTuple):
     large: Collection[int]
     large_bytes: int
     streamed: Collection[int]
+
+
+class AppliedState(NamedTuple):
+    """The last applied commit, and the `metadata` of a :class:`ColumnStore` that continues from it."""
+
+    lsn: Lsn
+    time_us: int
+    metadata: bytes
 
 
 def _measure_tables(commits: Sequence[Commit]) -> Counter[int]:
@@ -111,12 +134,14 @@ class Applier:
         self.applied_time_us = int.from_bytes(column_store.meta("commit_time_us") or b"", "little")
         self.checkpointed_time_us = self.applied_time_us
         self._layouts: dict[int, RowStatements] = {}
+        remove_unfinished_copy(column_store, self.catalog)
         upgrade_keys(column_store, self.catalog)
         self.irregular_values = load_irregular_values(column_store, self.catalog)
         self.case_stats = CaseStats(column_store.meta("letter_cases"))
         self.crashed = CrashedTables(column_store.meta("crashed_tables"), failed_before)
         #: The encoded AUTO_INCREMENT state, if a batch has changed it.
         self._counters: bytes | None = None
+        self._stored_counters = column_store.meta("counters")
         self.indexes = LocalIndexes(column_store, self.catalog, large_rows)
         self.sorted_keys = SortedKeys(column_store)
         self.widths = RowWidths(column_store.meta("row_widths"))
@@ -145,6 +170,13 @@ class Applier:
         self._unmeasured_tables: set[int] = set()
         #: The schema change that was executed in the open transaction and is not committed yet.
         self._staged_change: SchemaChange | None = None
+        #: The tables that this change creates without a columnar copy.
+        self._staged_uncopied: Collection[str] = ()
+        #: Says whether a new table gets no columnar copy.
+        self.starts_uncopied: Callable[[Table], bool] = lambda _: False
+        #: The columnar copy that is being filled, and why the last one was abandoned.
+        self.build: CopyBuild | None = None
+        self.build_failure = ""
         # A stored delta may be what has failed. Its table must be marked before any statement can read it.
         while self.deltas and self.crashed.may_fail_again(ZERO_LSN):
             self._write_deltas(None, is_for_checkpoint=False, suspected=range(self.applied_lsn + 1))
@@ -165,12 +197,22 @@ class Applier:
         con = self._column_store.root
         try:
             con.execute("BEGIN")
-            for statement in change.statements:
-                con.execute(statement)
+            self._staged_uncopied = self._run_statements(change, self.catalog, self._column_store.uncopied)
+            for value in list_added_values(change) if self._column_store.uncopied else ():
+                con.execute(f"SELECT {value}")  # another instance may have a copy of the table
         except BaseException:
             self._column_store.roll_back()
             raise
         self._staged_change = change
+
+    def _run_statements(self, change: SchemaChange, catalog: Catalog, uncopied: Collection[str]) -> list[str]:
+        """Run the statements for the tables that have a copy. Return the new tables that get none."""
+        created = () if may_copy_rows(change) else set(list_created(change))
+        tables = [one for one in change.delta.defined_tables if one.storage_name in created]
+        skipped = [table.storage_name for table in tables if self.starts_uncopied(table)]
+        for statement in list_runnable(change, catalog, {*uncopied, *skipped} if skipped else uncopied):
+            self._column_store.root.execute(statement)
+        return skipped
 
     def rollback_schema_change(self) -> None:
         """Roll back a staged schema change that was not logged."""
@@ -244,7 +286,7 @@ class Applier:
                 store.root.execute(parse_cached(store.root, "BEGIN"))
                 writer.finish(merged, is_for_checkpoint=is_for_checkpoint)
                 is_written = True
-                self._commit(writer, may_lack_memory=True)
+                self._commit(writer.deltas, may_lack_memory=True)
             except Exception as error:
                 self._roll_back()
                 # A failed COMMIT may have taken effect, and a second merge would duplicate rows.
@@ -280,24 +322,100 @@ class Applier:
         self.unevictable_bytes = store.unevictable_bytes()
         self._baseline_bytes = min(self._baseline_bytes, self.unevictable_bytes)
 
+    def drop_copy(self, table_id: int) -> None:
+        """Drop the columnar copy of a table, unless another definition shares it."""
+        store, table = self._column_store, self.catalog.tables_by_id.get(table_id)
+        if table is None or not self._has_one_definition(table) or (name := table.storage_name) in store.uncopied:
+            return
+        delta = self.deltas.get(name)
+        rows = self.indexes.rows.get(name, 0)
+        deltas = {other: one for other, one in self.deltas.items() if one is not delta}
+        self.sorted_keys.forget(table_id)
+        if self._try_change_copy(partial(drop_copy, store, self._tables, table), deltas):
+            store.uncopied = {**store.uncopied, name: rows}
+            store.unwritten.discard(name)
+            self.indexes.reset(name, rows)
+
+    def _has_one_definition(self, table: Table) -> bool:
+        return sum([one.storage_name == table.storage_name for one in self.catalog.tables_by_id.values()]) == 1
+
+    def begin_copy(self, table: Table, ignores_drafts: bool) -> None:
+        """Start to fill a columnar copy. After any failure, or a schema change of the table, `build` is None."""
+        self.abandon_copy()
+        self.build_failure = ""
+        own = self.catalog.tables_by_id.get(table.id)
+        if own is not None and own == table and (ignores_drafts or self._has_one_definition(own)):
+            self._continue_build(partial(begin_build, self._column_store, self._tables, own))
+
+    def add_to_copy(self, rows: pa.Table) -> None:
+        """Add physical rows, all of which must be those of one LSN since :meth:`begin_copy`."""
+        if self.build is not None:
+            self._continue_build(partial(add_rows, self._column_store, self._tables, self.build, rows))
+
+    def _continue_build(self, step: Callable[[], CopyBuild]) -> None:
+        results = list[CopyBuild]()
+        if self._try_change_copy(lambda: results.append(step()), self.deltas):
+            self.build = results[0]
+        else:
+            self.abandon_copy()
+
+    def finish_copy(self) -> None:
+        """Let queries read the new copy. The LSN of its rows must have been applied."""
+        if (build := self.build) is None:
+            return
+        store, name = self._column_store, build.table.storage_name
+        deltas = {**self.deltas, name: build.delta} if build.delta.is_stored else self.deltas
+        if self._try_change_copy(partial(finish_build, store, self._tables, build), deltas):
+            rows = store.uncopied[name] if build.delta.is_stored else build.rows
+            store.uncopied = {other: count for other, count in store.uncopied.items() if other != name}
+            self.build = None
+            self.indexes.reset(name, rows)
+
+    def abandon_copy(self) -> None:
+        """Drop an unfinished copy. Raises UnappliableError."""
+        if (build := self.build) is not None:
+            if not self._try_change_copy(partial(abandon_build, self._column_store, self._tables, build), self.deltas):
+                raise self._describe_failure(StorageError(self.build_failure), self.applied_lsn)
+            self.build = None
+
+    def _try_change_copy(self, change: Callable[[], object], deltas: Mapping[str, Delta]) -> bool:
+        """Run `change` in a transaction whose COMMIT installs `deltas`. Return False if it has changed nothing."""
+        store = self._column_store
+        with store.working():
+            while True:
+                try:
+                    store.root.execute("BEGIN")
+                    change()
+                    break
+                except duckdb.Error as error:
+                    self._roll_back()
+                    if not store.memory.try_raise_for(error):
+                        self.build_failure = f"DuckDB has refused it ({type(error).__name__})"
+                        return False
+            self._prepared_lsn, store.has_old_metadata = Lsn(-1), True
+            self._commit(deltas, may_lack_memory=True)
+        return True
+
     def sort_keys(self, table: Table, column: str) -> None:
         """Build a temporary index of a physical column, if the table still needs one."""
         if self._lacks_indexes(table):
             self.sorted_keys.build(table, column, self.applied_lsn)
 
     def _lacks_indexes(self, table: Table) -> bool:
-        return self.catalog.tables_by_id.get(table.id) is table and table.storage_name in self.indexes.unindexed
+        name = table.storage_name
+        is_unindexed = name in self.indexes.unindexed and name not in self._column_store.uncopied
+        return is_unindexed and self.catalog.tables_by_id.get(table.id) is table
 
-    def _commit(self, writer: BatchWriter, *, may_lack_memory: bool) -> None:
+    def _commit(self, deltas: Mapping[str, Delta], *, may_lack_memory: bool) -> None:
         store = self._column_store
-        has_steps_in_memory = any(delta.is_in_memory for delta in writer.deltas.values())
+        has_steps_in_memory = any(delta.is_in_memory for delta in deltas.values())
         with (
             store.memory.relaxed() if may_lack_memory else nullcontext(),
-            store.delta_lock if store.deltas or writer.deltas else nullcontext(),
+            store.delta_lock if store.deltas or deltas else nullcontext(),
         ):
             store.may_lack_rows |= has_steps_in_memory  # even a COMMIT that fails may take effect
             store.root.execute(parse_cached(store.root, "COMMIT"))
-            store.deltas = writer.deltas
+            store.deltas = deltas
             store.may_lack_rows = has_steps_in_memory
         self._committed_delta_tables = self._delta_tables.prepared
 
@@ -320,7 +438,7 @@ class Applier:
         first_lsn = self.applied_lsn + 1
         writer = BatchWriter(store, self._tables, lambda id_: self._layout(catalog, id_), first_lsn, batch.streamed)
         self._changed_tables.clear()
-        drops = find_drops(commits)
+        drops, uncopied, build = find_drops(commits), dict(store.uncopied), self.build
         try:
             if self._staged_change is None:
                 con.execute(parse_cached(con, "BEGIN"))
@@ -329,8 +447,15 @@ class Applier:
                     yield_gil()
                 if commit.schema is not None:
                     writer.finish(list_affected(commit.schema, catalog))
-                    catalog = self._change_schema(catalog, commit.schema)
+                    if build is not None and build.table.storage_name in (list_affected(commit.schema, catalog) or ()):
+                        abandon_build(store, self._tables, build)
+                        build = None
+                    catalog = self._change_schema(catalog, commit.schema, uncopied)
                 changes = [one for one in commit.changes if one.table_id not in self.crashed.ids]
+                if build is not None:
+                    build = self._add_to_build(catalog, build, changes)
+                if uncopied:
+                    changes = self._count_uncopied(catalog, changes, uncopied)
                 if drops:
                     changes = [
                         one
@@ -353,7 +478,7 @@ class Applier:
             con.execute(parse_cached(con, "DELETE FROM vol.main.aurora_applied"))
             con.execute(parse_cached(con, "INSERT INTO vol.main.aurora_applied VALUES ($1)"), [commits[-1].lsn])
             index_bytes, store.has_old_metadata = memory.index_bytes, True
-            self._commit(writer, may_lack_memory=self._may_lack_memory(batch, writer))
+            self._commit(writer.deltas, may_lack_memory=self._may_lack_memory(batch, writer))
         except Exception as error:
             self._roll_back()
             # A COMMIT that only had no room for its result has taken effect, and must not be repeated.
@@ -363,7 +488,7 @@ class Applier:
                 raise self._describe_failure(error, commits[-1].lsn, first_lsn) from error
             memory.run_repeatable(partial(self.indexes.reload, self.catalog))
             return False
-        self._staged_change = None
+        self._staged_change, self.build, store.uncopied = None, build, uncopied
         self.crashed.ids = self.crashed.ids & catalog.tables_by_id.keys()
         self.catalog, self._counters = catalog, batch.counters or self._counters
         self.applied_lsn = commits[-1].lsn
@@ -381,6 +506,29 @@ class Applier:
             self._rows_at_memory_check, self._unmeasured_tables = self.rows_applied, set()
             self.unevictable_bytes = self._column_store.unevictable_bytes()
         return True
+
+    def _add_to_build(self, catalog: Catalog, build: CopyBuild, changes: Sequence[TableChange]) -> CopyBuild:
+        if not (own := [change for change in changes if change.table_id == build.table.id]):
+            return build
+        writer = BuildWriter(self._column_store, self._tables, partial(self._layout, catalog), build.delta)
+        writer.write(own)
+        return replace(build, delta=writer.delta)
+
+    def _count_uncopied(
+        self, catalog: Catalog, changes: Sequence[TableChange], uncopied: dict[str, int]
+    ) -> list[TableChange]:
+        """Update the sizes of the tables without a copy, and return the changes of the others."""
+        others = []
+        for change in changes:
+            if (name := _get_table(catalog, change.table_id).storage_name) not in uncopied:
+                others.append(change)
+                continue
+            uncopied[name] = max(uncopied[name] + count_inserted(change) - len(change.deletes), 0)
+            self.indexes.reset(name, uncopied[name])
+            if change.upserts:
+                self.widths.add_uncopied(name, len(change.upserts), measure_change(replace(change, before=None)))
+        self._column_store.reserve_for_values(self.widths.vector_bytes)
+        return others
 
     def _alters_large_table(self, commits: Sequence[Commit]) -> bool:
         """Return True if a schema change among `commits` may need memory for many rows."""
@@ -448,14 +596,7 @@ class Applier:
         self.write_deltas_for_checkpoint()
         self.widths.retain({table.storage_name for table in tables.values()})
         store.reserve_for_values(self.widths.vector_bytes)
-        metadata = self.irregular_values.to_metadata(tables) | {
-            "commit_time_us": self.applied_time_us.to_bytes(8, "little"),
-            "crashed_tables": msgpack.packb(sorted(self.crashed.ids)),
-            "letter_cases": self.case_stats.encode(tables),
-            "row_widths": self.widths.encode(),
-        }
-        if self._counters is not None:
-            metadata["counters"] = self._counters
+        metadata = self._list_metadata()
         with store.working(), store.memory.relaxed():
             store.root.execute("BEGIN")
             store.put_meta(metadata)
@@ -464,6 +605,28 @@ class Applier:
             store.root.execute("COMMIT")
         self._stored_catalog_version, self._prepared_lsn = self.catalog.version, self.applied_lsn
         store.has_old_metadata = False
+
+    def _list_metadata(self) -> dict[str, bytes]:
+        tables = self.catalog.tables_by_id
+        metadata = self.irregular_values.to_metadata(tables) | {
+            "commit_time_us": self.applied_time_us.to_bytes(8, "little"),
+            "crashed_tables": msgpack.packb(sorted(self.crashed.ids)),
+            "letter_cases": self.case_stats.encode(tables),
+            "row_widths": self.widths.encode(),
+            UNCOPIED_KEY: msgpack.packb(self._column_store.uncopied),
+        }
+        return metadata if self._counters is None else metadata | {"counters": self._counters}
+
+    def describe_state(self) -> AppliedState:
+        """Return all that a checkpoint needs besides the rows. A new file that begins with it has no copies."""
+        tables = self.catalog.tables_by_id
+        rows = {one.storage_name: self.indexes.rows.get(one.storage_name, 0) for one in tables.values()}
+        # The samples of the runs' values cover the strings that no scan has seen yet.
+        entries = self._list_metadata() | self.irregular_values.to_metadata(tables, are_scanned=True)
+        entries |= CURRENT_MARKERS | {"catalog": encode_catalog(self.catalog), UNCOPIED_KEY: msgpack.packb(rows)}
+        if counters := self._counters or self._stored_counters:
+            entries["counters"] = counters
+        return AppliedState(self.applied_lsn, self.applied_time_us, msgpack.packb([self.applied_lsn, entries]))
 
     def prepare_close(self) -> None:
         """Let the file keep the applied commits when it is closed, unless that would take a merge."""
@@ -508,20 +671,24 @@ class Applier:
             )
         return layout
 
-    def _change_schema(self, catalog: Catalog, change: SchemaChange) -> Catalog:
-        if change is not self._staged_change:
-            for statement in change.statements:
-                self._column_store.root.execute(statement)
+    def _change_schema(self, catalog: Catalog, change: SchemaChange, uncopied: dict[str, int]) -> Catalog:
+        is_staged = change is self._staged_change
+        for name in self._staged_uncopied if is_staged else self._run_statements(change, catalog, uncopied):
+            uncopied[name] = 0
+            self.indexes.reset(name, 0)
         unwritten = self._column_store.unwritten
         if may_copy_rows(change):
             unwritten.clear()
         else:
-            unwritten.update(list_created(change))
+            unwritten.update(name for name in list_created(change) if name not in uncopied)
         after = catalog.apply(change.delta)
         self._unmeasured_tables.update(table.id for table in change.delta.defined_tables)
         dropped = catalog.list_replaced(change.delta)
-        init_stats = partial(init_value_stats, self._column_store, self.irregular_values, self.case_stats, change)
+        stats = self.irregular_values, self.case_stats
         for table in change.delta.defined_tables:
+            init_stats = partial(init_value_stats, self._column_store, *stats, change)
+            if table.storage_name in uncopied:
+                init_stats = partial(inherit_value_stats, *stats)
             if table.id in change.delta.drafts:  # a draft replaces no table yet
                 sharing = [old for old in catalog.tables_by_id.values() if old.storage_name == table.storage_name]
                 init_stats(table, sorted(sharing, key=lambda old: -old.id))
@@ -537,7 +704,9 @@ class Applier:
         for name in list_dropped(change):
             self.indexes.forget(name)
             unwritten.discard(name)
+            uncopied.pop(name, None)
         self._delta_tables.follow_schema_change(after)
         for table in filter(None, change.delta.tables.values()):
-            self._delta_tables.prepare(table, is_changing_schema=bool(change.statements))
+            if table.storage_name not in uncopied:
+                self._delta_tables.prepare(table, is_changing_schema=bool(change.statements))
         return after

@@ -409,6 +409,11 @@ class ApplyQueue:
             for event in filter(None, (freed, self._memory_freed)):
                 event.set()
 
+    async def checkpoint_if_due(self) -> None:
+        """Free the memory that the jobs of :meth:`run` have filled."""
+        if self._is_checkpoint_due() and not self.file_lock.locked():
+            await self._try_checkpoint()
+
     async def _try_checkpoint(self) -> None:
         """Checkpoint, unless that is blocked. An attempt may merge the deltas, so they make it rarer."""
         if self._applier.deltas and time.monotonic() < self._retry_at_s:

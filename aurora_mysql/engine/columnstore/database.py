@@ -24,6 +24,7 @@ from itertools import chain
 from pathlib import Path
 
 import duckdb
+import msgpack
 
 from aurora_mysql.catalog.collations.keys import collation_key, evaluate_key_call
 from aurora_mysql.catalog.column_conversion import mysql_convert
@@ -52,6 +53,8 @@ Bootstrap = Callable[[duckdb.DuckDBPyConnection], None]
 
 #: Prefix of the `aurora_meta` keys under which earlier releases stored the changes after the full catalog.
 _CATALOG_DELTA_PREFIX = "catalog+"
+#: The `aurora_meta` key of :attr:`ColumnStore.uncopied`.
+UNCOPIED_KEY = "uncopied_tables"
 #: A threshold that disables automatic checkpoints, since the file is frozen between explicit ones.
 _NO_AUTO_CHECKPOINT = "1TB"
 #: Minimum size that a checkpoint writes.
@@ -68,6 +71,7 @@ class ColumnStore:
     Args:
         root: the root key of an encrypted cluster, used for the file and for spilled data.
         file: the file at `path`, if it is open already. It is closed with the column store.
+        metadata: the result of `Applier.describe_state`, with which a new file begins.
     """
 
     def __init__(
@@ -79,6 +83,7 @@ class ColumnStore:
         bootstrap: Sequence[Bootstrap],
         root: RootKey | None = None,
         file: BlockFile | None = None,
+        metadata: bytes | None = None,
     ) -> None:
         self.path = path
         self.threads = threads
@@ -126,7 +131,12 @@ class ColumnStore:
         connection.execute("CREATE TABLE IF NOT EXISTS vol.main.aurora_meta (k VARCHAR, v BLOB)")
         connection.execute("CREATE TABLE IF NOT EXISTS vol.main.aurora_applied (lsn UBIGINT)")
         if connection.execute("SELECT count(*) FROM vol.main.aurora_applied").fetchall() == [(0,)]:
-            connection.execute("INSERT INTO vol.main.aurora_applied VALUES (0)")
+            lsn, entries = (0, {}) if metadata is None else msgpack.unpackb(metadata)
+            connection.execute(f"INSERT INTO vol.main.aurora_applied VALUES ({lsn:d})")
+            if entries:
+                self.put_meta(entries)
+        #: The estimated rows of the tables that DuckDB lacks, by `Table.storage_name`. It is replaced, never changed.
+        self.uncopied: Mapping[str, int] = msgpack.unpackb(self.meta(UNCOPIED_KEY) or b"\x80")
         for step in bootstrap:
             step(connection)
         lock_configuration(connection)
@@ -255,7 +265,7 @@ class ColumnStore:
         return self.memory.has_headroom(used_bytes, indexes)
 
     def table_rows(self) -> dict[str, int]:
-        """Return the estimated row counts by `Table.storage_name`."""
+        """Return the estimated row counts by `Table.storage_name`, also those of the tables that DuckDB lacks."""
         cursor = self.borrow()
         try:
             rows = cursor.execute(
@@ -263,7 +273,7 @@ class ColumnStore:
             ).fetchall()
         finally:
             self.release(cursor)
-        return {str(name): int(size) for name, size in rows}
+        return {**self.uncopied, **{str(name): int(size) for name, size in rows}}
 
     def used_bytes(self) -> int:
         """Return the size of the file's used blocks at its last checkpoint."""

@@ -80,9 +80,18 @@ class DeltaTables:
         name, indexes = table.storage_name, self._indexes
         if table.id in self.prepared or table.is_rebuild or name not in indexes.unindexed or not indexes.is_large(name):
             return
-        if is_changing_schema or indexes.may_change(name):
-            self._write("CREATE TABLE {} AS", _start_empty(table))
-            self.prepared = {**self.prepared, table.id: table}
+        if name not in self._store.uncopied and (is_changing_schema or indexes.may_change(name)):
+            self.create(table)
+
+    def create(self, table: Table) -> Delta:
+        """Create the delta tables, and return the empty delta."""
+        self._write("CREATE TABLE {} AS", delta := _start_empty(table))
+        self.prepared = {**self.prepared, table.id: table}
+        return delta
+
+    def drop(self, table_id: int) -> None:
+        if table_id in self.prepared:
+            self._drop(table_id)
 
     def follow_schema_change(self, catalog: Catalog) -> None:
         """Drop the delta tables that don't fit `catalog`. Their deltas must have been merged."""

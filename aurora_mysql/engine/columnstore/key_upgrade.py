@@ -37,6 +37,8 @@ log = logging.getLogger(__name__)
 #: The marker stays 3, because a release that doesn't know the keys of version 4 refuses their format.
 _VERSION, _FILE_VERSION = "keys_version", 3
 _UNICODE, _UNICODE_VERSION = "keys_unicode", b"14.0"
+#: The metadata of a file that needs no upgrade.
+CURRENT_MARKERS = {_VERSION: bytes([_FILE_VERSION]), _UNICODE: _UNICODE_VERSION}
 
 
 def upgrade_keys(column_store: ColumnStore, catalog: Catalog) -> None:
@@ -50,8 +52,7 @@ def upgrade_keys(column_store: ColumnStore, catalog: Catalog) -> None:
     column_store.root.execute("BEGIN")
     for table in catalog.tables.values():
         _upgrade_table(column_store, table, irregular, version)
-    markers = {_VERSION: bytes([_FILE_VERSION]), _UNICODE: _UNICODE_VERSION}
-    column_store.put_meta(irregular.to_metadata(catalog.tables_by_id) | markers)
+    column_store.put_meta(irregular.to_metadata(catalog.tables_by_id) | CURRENT_MARKERS)
     column_store.root.execute("COMMIT")
     if catalog.tables:
         log.info("the collation keys of %d tables are up to date", len(catalog.tables))

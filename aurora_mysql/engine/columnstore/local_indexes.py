@@ -47,7 +47,9 @@ class LocalIndexes:
         for name, estimate in estimates.items():
             if is_delta_table(name):
                 continue
-            if estimate < self.large_rows:
+            if name in self._store.uncopied:
+                self.rows[name] = estimate
+            elif estimate < self.large_rows:
                 self.rows[name] = min(self.rows.get(name, estimate), estimate)
             elif not self.is_large(name) and self._count(name) >= self.large_rows and name not in self.unindexed:
                 self.kept |= {name}
@@ -88,6 +90,12 @@ class LocalIndexes:
         self.unindexed -= {name}
         if self.is_large(name):
             self.kept |= {name}
+
+    def reset(self, name: str, rows: int) -> None:
+        """Record that a table has no indexes and no deleted rows."""
+        self.rows[name] = self.stored_rows[name] = rows
+        if name not in self.unindexed:
+            self.unindexed, self.kept = self.unindexed | {name}, self.kept - {name}
 
     def forget(self, name: str) -> None:
         self.rows.pop(name, None)

@@ -74,12 +74,19 @@ class RowWidths:
             self.vector_bytes = max(self.vector_bytes, width.vector_bytes)
             self.added_bytes += size_bytes
 
+    def add_uncopied(self, name: str, rows: int, size_bytes: int) -> None:
+        """Count rows that DuckDB may scan, but doesn't store."""
+        added_bytes = self.added_bytes
+        self.add(name, rows, size_bytes)
+        self.added_bytes = added_bytes
+
     def estimate_bytes(self, name: str, rows: int) -> int:
         return self._widths[name].estimate_bytes(rows) if name in self._widths else 0
 
     def measure_unknown(self, store: ColumnStore, catalog: Catalog, stored_rows: Mapping[str, int]) -> None:
         """Judge by their first rows the tables that an earlier release or a schema change has written."""
-        tables = {table.storage_name: table for table in catalog.tables_by_id.values()}
+        copied = (table for table in catalog.tables_by_id.values() if table.storage_name not in store.uncopied)
+        tables = {table.storage_name: table for table in copied}
         if unknown := [table for name, table in tables.items() if name not in self._widths and stored_rows.get(name)]:
             with store.memory.relaxed():
                 for table in unknown:

@@ -110,6 +110,10 @@ class SortedKeys:
             self._store.root.execute(f"DROP TABLE {index.name}")
         self._store.choose_prefetch(has_lookups=bool(self.indexes))
 
+    def forget(self, table_id: int) -> None:
+        for key in [key for key in self.indexes if key[0] == table_id]:
+            self._store.root.execute(f"DROP TABLE {self.indexes.pop(key).name}")
+
     def fetch(
         self,
         cursor: duckdb.DuckDBPyConnection,

@@ -15,6 +15,16 @@ from aurora_mysql.engine.rows.irregular_values import IrregularValues
 from aurora_mysql.redo.record import SchemaChange
 
 
+def inherit_value_stats(
+    irregular_values: IrregularValues, case_stats: CaseStats, table: Table, dropped: Sequence[Table]
+) -> None:
+    """Initialize the statistics of a table that DuckDB lacks. The row store adds those of its rows."""
+    case_stats.add_table(table)
+    for old in dropped:
+        if old.storage_name == table.storage_name:
+            irregular_values.add(table.id, irregular_values.get_recorded(old.id))
+
+
 def init_value_stats(
     store: ColumnStore,
     irregular_values: IrregularValues,

@@ -79,10 +79,11 @@ class IrregularValues:
         current = self.for_tables(tables)
         return current != assumed and any(kinds not in assumed.get(id_, Irregular(0)) for id_, kinds in current.items())
 
-    def to_metadata(self, known: Collection[int]) -> dict[str, bytes]:
+    def to_metadata(self, known: Collection[int], *, are_scanned: bool = False) -> dict[str, bytes]:
         """Return the entries of the DuckDB file's metadata for the tables with ids in `known`."""
         flags = {id_: self._tables[id_] for id_ in known if id_ in self._tables}
         # An earlier release that opens the file discards `odd_values`, and takes the flags of dates from `date_facts`.
         dates = [id_ for id_, kinds in flags.items() if kinds & Irregular.DATES]
-        unscanned = {_UNSCANNED: sorted(self.unscanned.intersection(known))} if self.covers_controls else {}
+        unscanned_ids = [] if are_scanned else sorted(self.unscanned.intersection(known))
+        unscanned = {_UNSCANNED: unscanned_ids} if self.covers_controls else {}
         return {"odd_values": msgpack.packb(flags | unscanned), "date_facts": msgpack.packb(dates)}

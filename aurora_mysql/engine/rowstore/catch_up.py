@@ -9,20 +9,22 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import islice
 
+from aurora_mysql.engine.keys import TableKeys
+from aurora_mysql.engine.rowstore.layout import StoreLayout
 from aurora_mysql.engine.rowstore.load_policy import must_stay
-from aurora_mysql.engine.rowstore.redefinition import plan_redefinition
 from aurora_mysql.engine.rowstore.saved_state import SavedState
 from aurora_mysql.engine.rowstore.store_file import StoreFile
+from aurora_mysql.engine.rowstore.succession import list_forked_names, list_new_tables, plan_successions
 from aurora_mysql.engine.rowstore.table_copy import TableCopy, count_rows
 from aurora_mysql.engine.rowstore.workers import Workers
 from aurora_mysql.engine.time_slice import SLICE_S
 from aurora_mysql.errors import QuorumLostError, StorageError
 from aurora_mysql.redo.codec import CommitAssembler
 from aurora_mysql.redo.header import StoredRecord, find_first_lsn
-from aurora_mysql.redo.record import Commit
+from aurora_mysql.redo.record import Commit, SchemaChange
 from aurora_mysql.redo.spilled_changes import measure_change
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from aurora_mysql.util.lsn import Lsn
@@ -73,13 +75,15 @@ class CatchUp:
         self._tables: dict[int, _Behind] = {}
         for one in saved.tables:
             copy = TableCopy(file, workers, saved.store, one.native, one.layout, one.rows)
+            copy.changed_lsn = one.changed_lsn
             self._tables[one.layout.table.id] = _Behind(copy, one.next_lsn, max(one.rows, _MIN_RELOAD_ROWS))
         self.storage_names = {one.layout.table.storage_name for one in saved.tables}
         #: The names of the tables that the catch-up has given up.
         self.lost: list[tuple[str, str]] = []
-        needed = [one.next_lsn for one in saved.tables] + ([] if self._is_proved else [saved.lsn])
+        needed = [one.next_lsn for one in saved.tables] or [saved.next_lsn]
+        needed += [] if self._is_proved else [saved.lsn]
         #: The commits from `_next_lsn` on are missing. Those from `_first_live_lsn` on are waiting, with their sizes.
-        self._first_lsn = self._next_lsn = min(needed, default=self._first_live_lsn)
+        self._first_lsn = self._next_lsn = min(needed)
         self._waiting: deque[tuple[Commit, int]] = deque()
         self._waiting_bytes, self._last_lsn, self._is_current = 0, position[0], False
         self._changed = asyncio.Event()
@@ -153,12 +157,12 @@ class CatchUp:
             self._next_lsn = end_lsn
         except QuorumLostError:
             # The other machines may still be starting. Clients don't wait for tables that are quick to load again.
-            if self._is_current and not any(map(_must_stay, self._tables.values())):
+            if self._is_current and not self._has_needed_tables():
                 raise
             await asyncio.sleep(_RETRY_S)
         except (_UnreadableRedoError, OSError) as error:
             self._failed_reads += 1
-            if self._failed_reads >= _MAX_READ_ATTEMPTS or not any(map(_must_stay, self._tables.values())):
+            if self._failed_reads >= _MAX_READ_ATTEMPTS or not self._has_needed_tables():
                 raise StorageError(str(error)) from error
             await asyncio.sleep(_RETRY_S)
 
@@ -192,6 +196,8 @@ class CatchUp:
                 self._is_proved = self._is_proved or commit.commit_time_us == self._saved.commit_time_us
             if commit.lsn >= self._saved.lsn and not self._is_proved:
                 raise StorageError(f"its commit at LSN {self._saved.lsn} is not in the volume's history")
+            if commit.schema is not None:
+                await self._change_schema(commit.lsn, commit.schema)
             self._pass_on(commit)
             self._next_lsn = commit.lsn + 1
             if loop.time() > until_s:
@@ -203,43 +209,55 @@ class CatchUp:
             await self._file.wait_for_flush()
 
     def _pass_on(self, commit: Commit) -> None:
-        if commit.schema is not None:
-            delta = commit.schema.delta
-            for table_id, one in list(self._tables.items()):
-                if commit.lsn >= one.next_lsn and (_get_name(one.copy) in delta.tables or table_id in delta.drafts):
-                    self._redefine(self._tables.pop(table_id), commit)
         rows = 0
         for change in commit.changes:
             found = self._tables.get(change.table_id)
             if found is None or commit.lsn < found.next_lsn or found.copy.is_dropped:
                 continue
             rows, found.spare_rows = rows + count_rows(change), found.spare_rows - count_rows(change)
-            if found.spare_rows < 0 and not _must_stay(found):
+            if found.spare_rows < 0 and not self._is_needed(found):
                 found.copy.drop()
             else:
                 found.copy.add_change(commit.lsn, change, min(commit.lsn, self._file.get_horizon_lsn()), rows)
 
-    def _redefine(self, one: _Behind, commit: Commit) -> None:
-        is_usable = not one.copy.is_dropped and _is_replaced(one.copy, commit)
-        redefinition = plan_redefinition(one.copy.last_layout, commit) if is_usable else None
-        if redefinition is None or redefinition.layout.table.id in self._tables:
-            self.lost.append(_get_name(one.copy))
-            one.copy.drop()
-        else:
-            one.copy.add_redefinition(commit.lsn, redefinition)
-            self._tables[redefinition.layout.table.id] = one
+    async def _change_schema(self, lsn: Lsn, change: SchemaChange) -> None:
+        names, forked = {table.storage_name for table in change.delta.defined_tables}, list_forked_names(change)
+        behind = {table_id: one for table_id, one in self._tables.items() if one.next_lsn <= lsn}
+        related = {table_id: one.copy for table_id, one in behind.items() if _get_storage(one.copy) in names}
+        for copy in related.values():
+            if _get_storage(copy) in forked:
+                await copy.wait_until_idle()
+        # Only release 0.1 didn't log the replaced definitions.
+        replaced = behind.keys() & ({one.id for one in change.before.defined_tables} if change.before else behind)
+        tables = [one for one in change.delta.defined_tables if one.id in behind or one.id not in self._tables]
+        incomplete = {_get_storage(copy) for copy in related.values() if copy.is_dropped}
+        sources = {table_id: copy for table_id, copy in related.items() if _get_storage(copy) not in incomplete}
+        successions = plan_successions(tables, change, sources, replaced, may_rewrite=self._file.holds_all)
+        new = {one.table.id: replace(behind[one.source_id], copy=one.carry_out(lsn)) for one in successions}
+        for table in list_new_tables(change) if self._file.holds_all else ():
+            if table.id not in self._tables:
+                layout = StoreLayout(TableKeys(table))
+                copy = TableCopy.create_empty(self._file, self._workers, self._saved.store, layout, lsn)
+                new[table.id] = _Behind(copy, lsn, 0)
+                self.storage_names.add(table.storage_name)
+        # The other copies of such a storage would miss its later rows.
+        incomplete |= {table.storage_name for table in tables if table.id not in new}
+        kept = {one.copy for one in new.values()}
+        for table_id in replaced | {one for one, copy in related.items() if _get_storage(copy) in incomplete}:
+            if (copy := self._tables.pop(table_id).copy) not in kept:
+                self.lost.append(_get_name(copy))
+                copy.drop()
+        self._tables |= new
+
+    def _is_needed(self, table: _Behind) -> bool:
+        return self._file.holds_all or must_stay(table.copy.last_layout.table, table.copy.rows)
+
+    def _has_needed_tables(self) -> bool:
+        return self._file.holds_all or any(map(self._is_needed, self._tables.values()))
 
 
-def _is_replaced(copy: TableCopy, commit: Commit) -> bool:
-    """Return False for an abandoned draft. It has the name of a table that `commit` changes, but may lack rows."""
-    assert commit.schema is not None
-    table_id, before = copy.last_layout.table.id, commit.schema.before
-    replaced = None if before is None else before.tables.get(_get_name(copy))
-    return replaced is None or replaced.id == table_id or table_id in commit.schema.delta.drafts
-
-
-def _must_stay(table: _Behind) -> bool:
-    return must_stay(table.copy.last_layout.table, table.copy.rows)
+def _get_storage(copy: TableCopy) -> str:
+    return copy.last_layout.table.storage_name
 
 
 def _get_name(copy: TableCopy) -> tuple[str, str]:

@@ -200,6 +200,11 @@ class StoreLayout:
         splitters = [one and one.splitter for one in map(self.inversions.get, range(len(self.indexes)))]
         return self.kinds, len(columns), derived, self.indexes, splitters
 
+    def can_compute_keys(self, number: int) -> bool:
+        """Return False if an index has a derived value that only Python can compute."""
+        _, width, derived, _, _ = self.schema
+        return all(position < width or derived[position - width] for position, _ in self.indexes[number])
+
     def list_index_columns(self, number: int) -> list[str]:
         positions = [*range(len(self.table.columns)), *(one.position for one in self._derived.values())]
         return [self.table.columns[positions[position]].name for position, _ in self.indexes[number]]

@@ -71,12 +71,17 @@ class TableLoader:
 
     def is_deferred(self, stored: TableRows) -> bool:
         is_absent = stored.loading is None and stored.copy is None
-        return is_absent and stored.policy.is_permanent and not self.allows_large.is_set()
+        return is_absent and stored.policy.is_permanent and not self.allows_large.is_set() and self.has_source(stored)
+
+    def has_source(self, stored: TableRows) -> bool:
+        """Return False for a table without a columnar copy, which only a checkpoint can bring."""
+        return stored.keys.table.storage_name not in self._column_store.uncopied
 
     def request(self, stored: TableRows) -> None:
         """Start loading a table that is not in the store, if its policy agrees."""
         is_absent = stored.loading is None and stored.copy is None and not self.is_deferred(stored)
-        if is_absent and not stored.duplicates and stored.policy.should_load(time.monotonic()):
+        may_load = is_absent and not stored.duplicates and self.has_source(stored)
+        if may_load and stored.policy.should_load(time.monotonic()):
             stored.hold_waiters()
             stored.loading = self._workers.start(self._run(stored))
 
@@ -128,7 +133,8 @@ class TableLoader:
             await self._apply_queue.wait(max(stored.bulk_lsn, self._apply_queue.applied_lsn), [table])
             await self._fill(stored, store, native)
             self._file.schedule_flush()
-            copy.complete(self._get_changed_lsn(table.id))
+            copy.changed_lsn = self._get_changed_lsn(table.id)
+            copy.complete(copy.changed_lsn)
             policy.record_load(stored.hits)
             self.exceeded_limits.pop(stored, None)
 

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Generator, Iterable, Iterator
+from contextlib import closing
+from functools import partial
 
-from aurora_mysql.core._native import Records, Table
+from aurora_mysql.core._native import Records, RunView, Store, Table, UnstorableError
+from aurora_mysql.engine.rowstore.key_ranges import FULL_SCAN
 from aurora_mysql.engine.rowstore.layout import Batch, StoreLayout
+from aurora_mysql.engine.rowstore.store_file import NEWEST, StoreFile
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import Row, RowsBefore, TableChange
 from aurora_mysql.redo.spilled_changes import load_change
-from aurora_mysql.util.lsn import Lsn
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 
 def split_changes(changes: list[TableChange], rows: int) -> Iterator[TableChange]:
@@ -31,6 +35,24 @@ def apply_change(native: Table, layout: StoreLayout, lsn: Lsn, change: TableChan
 def collect_change(native: Table, layout: StoreLayout, records: Records, change: TableChange) -> None:
     """Add a change to the records of a large commit."""
     native.collect(records, *_convert_rows(layout, change), _convert_before(native, layout, change))
+
+
+def copy_rows(file: StoreFile, store: Store, source: Table, target: Table, layout: StoreLayout) -> Generator[bool]:
+    """Copy all rows into an empty table with `layout`, in steps. Neither table may get a commit meanwhile."""
+    view, records = RunView.open(source, NEWEST), Records()
+    write = partial(target.ingest, records, ZERO_LSN, ZERO_LSN)
+    if view is None:
+        raise UnstorableError("its rows have left the store")
+    with closing(view):
+        scan = view.scan(FULL_SCAN.index, FULL_SCAN.ranges)
+        while not scan.is_finished:
+            part = scan.take_part()
+            while not part.is_finished:
+                target.collect(records, (), layout.derived_values.extend(part.read_rows()), [])
+                if records.size_bytes >= file.flush_bytes:
+                    file.write(store, write)
+                yield True
+    file.write(store, write)
 
 
 def _convert_rows(layout: StoreLayout, change: TableChange) -> tuple[Iterable[Row], Iterable[Row], list[Batch]]:

@@ -10,7 +10,6 @@ from aurora_mysql.catalog.duckdb_schema import duckdb_type, find_added_value, qu
 from aurora_mysql.catalog.model import Index, IndexPart, Table
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.rowstore.layout import StoreLayout
-from aurora_mysql.redo.record import Commit
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,31 +20,25 @@ class Redefinition:
         columns: the old position of each column, or None for an added one.
         indexes: the old number of each secondary index, or None for a new one.
         added_query: a DuckDB query for one row with the values of the added columns. It is empty if there are none.
+        rewrites: all rows must be stored again, because the store can't compute one of the new keys from them.
     """
 
     layout: StoreLayout
     columns: list[int | None]
     indexes: list[int | None]
     added_query: str
+    rewrites: bool = False
 
 
-def plan_redefinition(old: StoreLayout, commit: Commit, drafts: Sequence[Table] = ()) -> Redefinition | None:
-    """Return what a schema commit that names the table does to it, or None if the rows must be loaded again.
-
-    The new definition is a published one, or else one of `drafts`.
-    """
-    assert commit.schema is not None
-    defined = drafts or commit.schema.delta.tables.values()
-    table = next((one for one in defined if one is not None and one.storage_name == old.table.storage_name), None)
-    if table is None:
-        return None
-    # A commit that publishes a draft has rows in that same definition.
-    if any(change.table_id in (table.id, old.table.id) for change in commit.changes) and table != old.table:
-        return None
-    added = _find_added_values(table, old.table, commit.schema.statements)
+def plan_redefinition(
+    old: StoreLayout, table: Table, statements: Sequence[str], *, may_rewrite: bool = False
+) -> Redefinition | None:
+    """Return how the rows get the definition `table` from these DuckDB statements, or None if they can't."""
+    added = _find_added_values(table, old.table, statements)
     layout = StoreLayout(TableKeys(table))
     names, old_names = layout.name_indexes(), old.name_indexes()
-    if added is None or names[0] != old_names[0]:
+    has_new_key = names[0] != old_names[0]
+    if added is None or (has_new_key and not (may_rewrite and table.stored_columns == old.table.stored_columns)):
         return None
     old_positions = {name: position for position, name in enumerate(old.table.stored_columns)}
     columns, items = [old_positions.get(name) for name in table.stored_columns], []
@@ -55,7 +48,13 @@ def plan_redefinition(old: StoreLayout, commit: Commit, drafts: Sequence[Table] 
             return None
         items.append(f"CAST({added.get(name, 'NULL')} AS {kind}) AS {quote(column.name)}")
     indexes = [old_names.index(name, 1) if name in old_names[1:] else None for name in names[1:]]
-    return Redefinition(layout, columns, indexes, layout.build_select(f"(SELECT {', '.join(items)})") if added else "")
+    added_query = layout.build_select(f"(SELECT {', '.join(items)})") if added else ""
+    rewrites = may_rewrite and (has_new_key or not _can_build(layout, indexes))
+    return Redefinition(layout, columns, indexes, added_query, rewrites)
+
+
+def _can_build(layout: StoreLayout, indexes: Sequence[int | None]) -> bool:
+    return all(old is not None or layout.can_compute_keys(number) for number, old in enumerate(indexes, 1))
 
 
 def plan_more_indexes(old: StoreLayout, indexes: Sequence[Sequence[str]]) -> Redefinition | None:
@@ -65,7 +64,8 @@ def plan_more_indexes(old: StoreLayout, indexes: Sequence[Sequence[str]]) -> Red
     if names == old_names or layout.kinds != old.kinds:
         return None
     numbers = [old_names.index(name, 1) if name in old_names[1:] else None for name in names[1:]]
-    return Redefinition(layout, list(range(len(old.table.columns))), numbers, "")
+    columns: list[int | None] = list(range(len(old.table.columns)))
+    return Redefinition(layout, columns, numbers, "") if _can_build(layout, numbers) else None
 
 
 def _find_added_values(table: Table, old: Table, statements: Sequence[str]) -> dict[str, str] | None:

@@ -12,26 +12,27 @@ from pathlib import Path
 
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.catalog.model import Table as TableDefinition
-from aurora_mysql.core._native import Store, StoreError, Table
+from aurora_mysql.core._native import Store, StoreError, Table, UnstorableError
 from aurora_mysql.engine.collector import Collector
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
 from aurora_mysql.engine.columnstore.database import ColumnStore
+from aurora_mysql.engine.columnstore.schema_statements import may_copy_rows
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rowstore.catch_up import CatchUp, RedoSource
 from aurora_mysql.engine.rowstore.downloads import maintain_regularly
-from aurora_mysql.engine.rowstore.drafts import fork_for_drafts
 from aurora_mysql.engine.rowstore.exporter import Exporter
 from aurora_mysql.engine.rowstore.hot_keys import HotKeys, list_hot_keys, warm_tables
 from aurora_mysql.engine.rowstore.load_policy import Coverage, must_stay
 from aurora_mysql.engine.rowstore.loader import TableLoader
 from aurora_mysql.engine.rowstore.merger import merge_regularly
-from aurora_mysql.engine.rowstore.redefinition import plan_more_indexes, plan_redefinition
+from aurora_mysql.engine.rowstore.redefinition import plan_more_indexes
 from aurora_mysql.engine.rowstore.save_schedule import SAVE_INTERVAL_S, SaveSchedule
 from aurora_mysql.engine.rowstore.saved_state import SavedState, Saver, open_saved_state, open_shared_state
 from aurora_mysql.engine.rowstore.shared_files import SharedFiles
 from aurora_mysql.engine.rowstore.store_file import StoreFile
+from aurora_mysql.engine.rowstore.succession import list_forked_names, list_new_tables, plan_successions
 from aurora_mysql.engine.rowstore.table_changes import TableChanges
 from aurora_mysql.engine.rowstore.table_copy import TableCopy, count_rows, estimate_growth
 from aurora_mysql.engine.rowstore.table_rows import MAX_WAIT_S, TableRows
@@ -41,7 +42,7 @@ from aurora_mysql.engine.time_slice import wait_unless_killed
 from aurora_mysql.errors import StorageError
 from aurora_mysql.redo.batch import CommitBatch
 from aurora_mysql.redo.column_rows import is_columnar
-from aurora_mysql.redo.record import Commit
+from aurora_mysql.redo.record import Commit, SchemaChange
 from aurora_mysql.redo.spilled_changes import is_spilled
 from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
@@ -75,6 +76,7 @@ class RowStore:
         get_catalog: Callable[[], Catalog],
         keys_of: Callable[[TableDefinition], TableKeys],
         get_horizon_lsn: Callable[[], Lsn],
+        list_snapshots: Callable[[Lsn], list[Lsn]],
         on_readable: Callable[[int, Table | None], None],
         take_native_hits: Callable[[], dict[int, int]],
     ) -> None:
@@ -86,20 +88,22 @@ class RowStore:
             directory, options, executor, get_horizon_lsn, self._replace_store, is_kept=bool(redo), shared=shared
         )
         self._collector = collector
-        self.file.position = collector.lsn, collector.commit_time_us
+        self.file.position, self.file.list_snapshots = (collector.lsn, collector.commit_time_us), list_snapshots
         self._workers = Workers(executor, column_store)
         self.changes = TableChanges(get_horizon_lsn, collector.collect)
         self._tables: dict[int, TableRows] = {}
         self.loader = TableLoader(self.file, self._workers, apply_queue, self.changes.changed_lsn)
         self.warming = Warming(self.loader, self._tables, self.table, self._estimate_rows)
         self.saver = Saver(self.file, self._workers, redo.volume_id if redo else "", self._list_saveable)
-        self.exporter = Exporter(self._tables, self.warming, self.saver, collector)
+        self.exporter = Exporter(self._tables, self.warming, self.saver, collector, get_catalog)
         #: The saved tables while they catch up, the task that runs that, and since when statements wait for it.
         self._catch_up: tuple[CatchUp, asyncio.Task[str | None]] | None = None
         self._catch_up_awaited_s: float | None = None
         self._services: list[asyncio.Task[None]] = []
         #: The LSN of the last schema change that was installed. It may not be in the catalog yet.
         self._installed_schema_lsn = ZERO_LSN
+        #: The tables whose rows in that change must wait for their new definitions.
+        self._withheld_ids: set[int] = set()
         #: The approximate number of rows of each table, by its storage name.
         self._sizes: Counter[str] = Counter()
         #: The copies for whose backlog large commits must wait, and perhaps small ones.
@@ -118,6 +122,17 @@ class RowStore:
         self._set_sizes(sizes)
         self.warming.update()
 
+    def hold_all(self) -> None:
+        """Keep every table from now on, and each new one from its creation."""
+        if not self.file.holds_all:
+            self.file.hold_all()
+            self._set_sizes(self._sizes)
+
+    def lacks_uncopied_tables(self) -> bool:
+        """Return True if a table is neither in the store nor in DuckDB."""
+        uncopied = self._workers.column_store.uncopied
+        return bool(uncopied) and any(table.storage_name in uncopied for table in self.exporter.list_missing())
+
     def _estimate_rows(self, stored: TableRows) -> int:
         return self._sizes[stored.keys.table.storage_name]
 
@@ -130,11 +145,13 @@ class RowStore:
             self._keep_if_large(table)
 
     def _keep_if_large(self, table: TableDefinition) -> None:
-        if not must_stay(table, self._sizes[table.storage_name]):
-            return
-        # A draft shares the rows of the table that it will replace, and ALTER TABLE loads its own copy.
-        is_published = not table.is_rebuild and self._get_catalog().tables.get((table.database, table.name)) is table
-        if is_published and (stored := self.table(table.id)) is not None and not stored.policy.is_permanent:
+        if not self.file.holds_all:
+            if not must_stay(table, self._sizes[table.storage_name]):
+                return
+            # A draft shares the rows of the table that it will replace, and ALTER TABLE loads its own copy.
+            if table.is_rebuild or self._get_catalog().tables.get((table.database, table.name)) is not table:
+                return
+        if (stored := self.table(table.id)) is not None and not stored.policy.is_permanent:
             stored.policy.is_permanent = True
             self.warming.watch(table.id)
 
@@ -244,7 +261,8 @@ class RowStore:
         stored.policy.rows = copy.rows
         stored.policy.record_load(stored.hits)
         copy.complete(min_lsn)
-        copy.start_prefetch()
+        if self.redo is not None:
+            copy.start_prefetch()
         stored.attach(copy)
 
     def mark_current(self) -> None:
@@ -289,14 +307,22 @@ class RowStore:
     def _list_saveable(self) -> tuple[list[TableCopy], Lsn] | None:
         if self._catch_up is not None or self.changes.schema_lsn < self._installed_schema_lsn:
             return None
-        return self._list_used(), self.file.position[0]
+        copies, drafts = self._list_used(), self._get_catalog().drafts
+        if drafts:
+            forks = {stored.copy for table_id in drafts if (stored := self._tables.get(table_id))}
+            if any(fork.layout is not fork.last_layout for fork in forks if fork is not None):
+                return None  # it would be saved under the id of its source
+            # A draft's copy may lack rows, which only the other copies of its storage would show.
+            incomplete = {table.storage_name for table in self.exporter.list_missing()}
+            copies = [one for one in copies if one not in forks or one.layout.table.storage_name not in incomplete]
+        return copies, self.file.position[0]
 
     async def _save_regularly(self) -> None:
         while True:
             await self._save_schedule.wait_until_due()
             is_filling = self._catch_up is not None or self.warming.needs_file.is_set()
             if not is_filling and not any(one.copy or one.loading for one in self._tables.values()):
-                if self.file.store is not None:
+                if self.file.store is not None and not self.file.holds_all:
                     self.file.discard()  # the file would keep most of its size
             else:
                 await self.saver.save(SAVE_INTERVAL_S)
@@ -407,44 +433,94 @@ class RowStore:
                 stored.refresh()
         return lambda: copy.is_dropped or (copy.layout is copy.last_layout and not copy.native.has_unbuilt_indexes)
 
+    async def prepare_schema_change(self, change: SchemaChange, ctx: Interruptible | None = None) -> None:
+        """Wait until the copies that :meth:`change_schema` may fork have applied their commits. Raises 1317."""
+        if names := list_forked_names(change):
+            for stored in [one for one in self._tables.values() if one.keys.table.storage_name in names]:
+                if stored.copy is not None and stored.is_loaded:
+                    await stored.copy.wait_until_idle(ctx)
+
     def change_schema(self, commit: Commit, replaced: Sequence[TableDefinition]) -> None:
         """Pass on the rows of the definitions that the catalog has `replaced`, or else the demand for them.
 
         The collector must be paused.
         """
+        assert commit.schema is not None
         self.changes.schema_lsn = commit.lsn
         self._collect_hits()
-        old_tables = [stored for table in replaced if (stored := self._tables.pop(table.id, None)) is not None]
-        for old in sorted(old_tables, key=lambda one: -one.keys.table.id):  # a draft's copy has the new indexes
+        old_tables = {table.id: stored for table in replaced if (stored := self._tables.pop(table.id, None))}
+        self._continue_copies(commit.lsn, commit.schema, replaced, old_tables)
+        for old in old_tables.values():
             self.loader.exceeded_limits.pop(old, None)
-            copy = old.copy
-            redefinition = plan_redefinition(copy.last_layout, commit) if copy and copy.is_complete else None
-            stored = None if redefinition is None else self.table(redefinition.layout.table.id)
-            # A table and its drafts may each have a copy.
-            if copy and redefinition and stored and stored.copy is None and stored.loading is None:
-                old.detach()
-                stored.policy, stored.hits = old.policy, old.hits
-                copy.add_redefinition(commit.lsn, redefinition)
-                stored.attach(copy)
-                stored.refresh()
-                self.warming.watch(stored.keys.table.id)
-                continue
             self._earlier_hits += old.hits
             old.unload()
             successor = self._get_catalog().tables.get((old.keys.table.database, old.keys.table.name))
             if successor is not None and (stored := self.table(successor.id)) and stored.copy is None:
                 stored.policy.misses += old.policy.misses
                 self.warming.watch(successor.id)
-        for stored in fork_for_drafts(commit, self._get_catalog(), self.changes, self.table):
-            self.warming.watch(stored.keys.table.id)
-        assert commit.schema is not None
+        for table in list_new_tables(commit.schema) if self.file.holds_all else ():
+            self._create_copy(table, commit.lsn)
+        withheld, self._withheld_ids = self._withheld_ids, set()
+        self._add_to_copies(commit, {one: stored for one in withheld if (stored := self.table(one))})
+        if withheld:
+            self.file.schedule_flush()
         for table in commit.schema.delta.defined_tables:
             self._keep_if_large(table)
         # DuckDB may have copied a large table's rows by a statement, which no change shows.
-        if any([old.policy.is_permanent for old in old_tables]):
+        if may_copy_rows(commit.schema):
             self._workers.start(self._measure_tables())
         if self._catch_up is not None:
             self._catch_up[0].wake()
+
+    def _continue_copies(
+        self, lsn: Lsn, change: SchemaChange, replaced: Sequence[TableDefinition], old_tables: dict[int, TableRows]
+    ) -> None:
+        """Give the defined tables the copies of their storage. Those that have moved leave `old_tables`."""
+        catalog, tables = self._get_catalog(), list[TableDefinition]()
+        for table in change.delta.defined_tables:
+            if (stored := self._tables.get(table.id)) is None or not (stored.copy or stored.loading):
+                tables.append(table)
+            elif stored.copy is not None:
+                stored.copy.resume_builds()  # the draft has become the table
+        names, new_ids = {table.storage_name for table in tables}, {table.id for table in tables}
+        staying = catalog.tables_by_id if list_forked_names(change) else catalog.drafts
+        others = [one for one in staying.values() if one.storage_name in names and one.id not in new_ids]
+        related = [one for one in replaced if one.storage_name in names] + others
+        owners = {one.id: old_tables.get(one.id) or self._tables.get(one.id) for one in related}
+        copies = {one: stored.copy for one, stored in owners.items() if stored and stored.copy and stored.is_loaded}
+        incomplete = {table.storage_name for table in related if table.id not in copies}
+        drafts = catalog.drafts.keys() | change.delta.drafts.keys()
+        for table in related:  # an abandoned draft may lack the rows of a definition without a copy
+            if table.id in drafts and table.id not in new_ids and table.storage_name in incomplete:
+                copies.pop(table.id, None)
+        for one in plan_successions(tables, change, copies, old_tables, may_rewrite=self.file.holds_all):
+            stored = self.table(one.table.id)
+            assert stored is not None
+            if not one.is_fork:
+                old = old_tables.pop(one.source_id)
+                old.detach()
+                stored.policy, stored.hits = old.policy, old.hits
+            elif one.source_id in drafts:
+                one.source.defer_builds()  # each step of a long migration would otherwise build the same new indexes
+            stored.attach(one.carry_out(lsn))
+            stored.refresh()
+            self.warming.watch(one.table.id)
+
+    def _create_copy(self, table: TableDefinition, lsn: Lsn) -> None:
+        if (stored := self.table(table.id)) is None or stored.copy or stored.loading:
+            return
+        try:
+            self.file.create()
+            store = self.file.store
+            assert store is not None
+            store.advance(*self.file.position)
+            copy = TableCopy.create_empty(self.file, self._workers, store, stored.layout, lsn)
+        except (StoreError, UnstorableError, StorageError, OSError) as error:
+            stored.suspend(error)
+            return
+        copy.complete(lsn)
+        stored.attach(copy)
+        stored.refresh()
 
     def add(self, batch: CommitBatch) -> None:
         """Take durable commits, and add the rows that the core has not installed. This never waits for a disk."""
@@ -467,9 +543,9 @@ class RowStore:
                 self._keep_if_large(stored.keys.table)
             if stored.bulk_lsn != lsn:
                 stored.unapplied.add(batch)
-            if stored.copy is None:
+            if stored.copy is None or (batch.schema and table_id in self._withheld_ids):
                 continue
-            is_changed = True
+            is_changed, stored.copy.changed_lsn = True, lsn
             self._save_schedule.unsaved_rows += upserts + deletes
             if is_uninstalled or stored.target is None:
                 lacking[table_id] = stored
@@ -492,11 +568,11 @@ class RowStore:
             if (stored := self.table(change.table_id)) is None:
                 if change.table_id in defined:  # the table is created together with its rows
                     self._sizes[defined[change.table_id].storage_name] += estimate_growth(change)
+                    self._withheld_ids.add(change.table_id)
                 continue
             rows += count_rows(change)
-            table = stored.keys.table
-            if commit.schema and commit.schema.delta.tables.get((table.database, table.name), table) != table:
-                stored.unload()  # the rows may already have the new definition
+            if defined and defined.get(change.table_id, stored.keys.table) != stored.keys.table:
+                self._withheld_ids.add(change.table_id)  # the rows have the new definition
             if rows > BULK_ROWS or is_columnar(change) or is_spilled(change):
                 self._record_bulk_change(stored, commit)
 

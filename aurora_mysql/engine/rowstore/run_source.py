@@ -10,13 +10,14 @@ from functools import cached_property
 
 import pyarrow as pa
 
-from aurora_mysql.core._native import FetchError, Rows, RunView, ScanPart, StoreError, UnstorableError
+from aurora_mysql.core._native import FetchError, Rows, RunView, ScanPart, StoreError, Table, UnstorableError
 from aurora_mysql.engine.columnstore.file_errors import FileAccessError, ScanStoppedError
 from aurora_mysql.engine.columnstore.scan_source import Bounds
 from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout, collation_keys
 from aurora_mysql.engine.rowstore.key_ranges import Search, plan_search
 from aurora_mysql.engine.rowstore.table_copy import TableCopy
+from aurora_mysql.util.lsn import Lsn
 from aurora_mysql.util.threads import ThreadPool
 
 #: A scan of remote files reads this many parts at a time, and all such scans together the second number.
@@ -44,6 +45,13 @@ class RunScans:
             pool.shutdown(wait=False, cancel_futures=True)
 
 
+def record_values(copy: TableCopy, native: Table, layout: ArrowLayout) -> None:
+    """Add the rows of one of the copy's native tables to the statistics of `layout`."""
+    if copy.recorded_values != (version := (layout.table.id, native.value_stats_version)):
+        layout.record_samples(native.sample_values())
+        copy.recorded_values = version
+
+
 class RunSource:
     """Keeps the table's rows as of `lsn` until it is closed. Its reads block, and run on worker threads.
 
@@ -51,15 +59,18 @@ class RunSource:
 
     Attributes:
         failure: the error of the store that has ended a read.
+        scanned_rows: the rows that its scans have read.
     """
 
     def __init__(
-        self, scans: RunScans, copy: TableCopy, view: RunView, layout: ArrowLayout, session: Interruptible
+        self, scans: RunScans, copy: TableCopy, view: RunView, lsn: Lsn, layout: ArrowLayout, session: Interruptible
     ) -> None:
+        self.lsn = lsn
         self._scans, self.copy, self._session, self.layout = scans, copy, session, layout
         self._view, self._is_closed = view, False
         self._native, self._indexes = copy.native, copy.layout.searchable_columns
         self.estimated_rows, self.is_local = max(copy.rows, 1), view.is_local
+        self.scanned_rows = 0
         self.failure: StoreError | UnstorableError | None = None
 
     @property
@@ -74,10 +85,7 @@ class RunSource:
 
     def record_values(self) -> None:
         """Add the table's rows to the statistics that plans depend on, which DuckDB's copy may lag behind."""
-        version = self.layout.table.id, self._native.value_stats_version
-        if self.copy.recorded_values != version:
-            self.layout.record_samples(self._native.sample_values())
-            self.copy.recorded_values = version
+        record_values(self.copy, self._native, self.layout)
 
     def read(self, names: Sequence[str], bounds: Bounds) -> Generator[pa.RecordBatch]:
         """Yield some physical columns of at least the rows within `bounds`."""
@@ -122,6 +130,7 @@ class RunSource:
                 self._check_running()
                 if len(batch):
                     scans.rows += len(batch)
+                    self.scanned_rows += len(batch)
                     yield batch
                 wanted_parts = min(2 * wanted_parts, max_parts)
         finally:

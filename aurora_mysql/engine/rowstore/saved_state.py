@@ -37,6 +37,7 @@ class OpenedTable:
     layout: StoreLayout
     next_lsn: Lsn
     rows: int
+    changed_lsn: Lsn
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +52,11 @@ class SavedState:
     commit_time_us: int
     tables: list[OpenedTable]
     is_shared: bool = False
+
+    @property
+    def next_lsn(self) -> Lsn:
+        """The first commit that may have created a table, if the state has none."""
+        return self.lsn + 1
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,7 +116,7 @@ def _open_tables(store: Store, saved: Sequence[SavedTable]) -> list[OpenedTable]
 
 def _open_table(store: Store, saved: SavedTable) -> OpenedTable | None:
     try:
-        next_lsn, rows, description, *prepared = msgpack.unpackb(saved.note)
+        next_lsn, rows, changed_lsn, description, *prepared = msgpack.unpackb(saved.note)
         (table,) = filter(None, decode_delta(msgpack.unpackb(description)[0]).tables.values())
     except (StorageError, ValueError) as error:
         raise StoreError(f"another release has saved its tables: {error}") from None
@@ -118,7 +124,11 @@ def _open_table(store: Store, saved: SavedTable) -> OpenedTable | None:
     if msgpack.unpackb(_describe(layout))[1:] != msgpack.unpackb(description)[1:]:
         log.info("%r is loaded again, because this release stores it differently", f"{table.database}.{table.name}")
         return None
-    return OpenedTable(store.open_table(saved, layout.schema), layout, next_lsn, rows)
+    return OpenedTable(store.open_table(saved, layout.schema), layout, next_lsn, rows, changed_lsn)
+
+
+def _capture(copy: TableCopy, installed_lsn: Lsn) -> OpenedTable:
+    return OpenedTable(copy.native, copy.layout, copy.waiting_lsn or installed_lsn + 1, copy.rows, copy.changed_lsn)
 
 
 def _describe(layout: StoreLayout) -> bytes:
@@ -184,15 +194,15 @@ class Saver:
                 self._file.on_failure(store, error)
 
     async def try_export(self, copies: Sequence[TableCopy]) -> Export | None:
-        """Export some tables, unless there is none or a schema change is in the way."""
+        """Export some tables, unless a schema change is in the way."""
         store, listed = self._file.store, self._list_copies()
-        if store is None or listed is None or not copies:
+        if store is None or listed is None:
             return None
-        tables = [(copy.native, copy.layout, copy.waiting_lsn or listed[1] + 1, copy.rows) for copy in copies]
-        next_lsn, indexed = min(one[2] for one in tables), count_indexed(copies)
+        tables = [_capture(copy, listed[1]) for copy in copies]
+        next_lsn, indexed = min([one.next_lsn for one in tables], default=listed[1] + 1), count_indexed(copies)
 
         def export() -> Export | None:
-            notes = [(table[0], self._make_note(*table[1:])) for table in tables]
+            notes = [(table.native, self._make_note(table)) for table in tables]
             found = self._file.write(store, lambda: store.export(notes))
             return None if found is None else Export(store, *found, next_lsn, store.get_position()[0], indexed)
 
@@ -219,19 +229,22 @@ class Saver:
         if (listed := self._list_copies()) is None:
             return False
         (copies, lsn), summary = listed, self._summarize()
-        tables = [(copy.native, copy.layout, copy.waiting_lsn or lsn + 1, copy.rows) for copy in copies]
+        tables = [_capture(copy, lsn) for copy in copies]
 
         def save() -> bool:
-            notes = [(table[0], self._make_note(*table[1:])) for table in tables]
+            notes = [(table.native, self._make_note(table)) for table in tables]
             return self._file.write(store, lambda: store.save(self._volume_id, notes, spares_disk))
 
         is_saved = await self._workers.run(save)
         self._saved = summary if is_saved else None
         return is_saved
 
-    def _make_note(self, layout: StoreLayout, next_lsn: Lsn, rows: int) -> bytes:
+    def _make_note(self, table: OpenedTable) -> bytes:
+        layout = table.layout
         if layout not in self._descriptions:
             self._descriptions[layout] = _describe(layout)
         prepared = [index.columns for index in layout.more_indexes]
-        note: bytes = msgpack.packb([next_lsn, rows, self._descriptions[layout], *prepared])
+        note: bytes = msgpack.packb(
+            [table.next_lsn, table.rows, table.changed_lsn, self._descriptions[layout], *prepared]
+        )
         return note

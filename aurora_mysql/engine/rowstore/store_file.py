@@ -19,6 +19,8 @@ from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rowstore.shared_files import SharedFiles
 from aurora_mysql.errors import StorageError
+from aurora_mysql.storage.chunks.codec import codec_for
+from aurora_mysql.storage.chunks.run_files import attach_chunks
 from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 from aurora_mysql.util.memory_files import create_memory_file
 
@@ -59,10 +61,8 @@ def measure_reserve(disk_bytes: int) -> int:
 
 def open_store(file: IO[bytes], root: RootKey | None, cache_bytes: int) -> Store:
     """Open the store in `file`, and close that object. Raises StoreError."""
-    # Without a root key the cipher only detects damage, and the file is as readable as DuckDB's beside it.
-    secret = b"" if root is None else root.derive("row store", b"")
     with file:
-        return Store(file, secret, cache_bytes, _MIN_MEMORY_BYTES)
+        return Store(file, codec_for(root).run_secret, cache_bytes, _MIN_MEMORY_BYTES)
 
 
 class StoreFile:
@@ -87,6 +87,10 @@ class StoreFile:
         self._path = self.path if is_kept else None
         #: The LSN and the time of the last commit that the engine has installed.
         self.position = ZERO_LSN, 0
+        #: The store is meant to have every table, because DuckDB and the checkpoints' files may lack them.
+        self.holds_all = False
+        #: Returns the LSNs of the open snapshots before an LSN.
+        self.list_snapshots: Callable[[Lsn], list[Lsn]] = lambda _: []
         #: The file's last size limit, and the setting or the resource that has set it.
         self.limit_bytes = 0
         self.limit_name = ""
@@ -163,7 +167,7 @@ class StoreFile:
         return self._path is not None and not self._is_in_memory
 
     def create(self) -> None:
-        """Create an empty store unless there is one. Call this on a worker thread."""
+        """Create an empty store unless there is one. Any thread may call this."""
         with self._open_lock:
             if self._is_closed:
                 raise StorageError("the instance is shutting down")
@@ -178,6 +182,12 @@ class StoreFile:
                 self._path.unlink(missing_ok=True)  # a discarded store may still be writing to its file
                 file = open(os.open(self._path, os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600), "r+b")  # noqa: SIM115
             self.store = self._open(file, is_in_memory=self._is_in_memory)
+
+    def hold_all(self) -> None:
+        with self._open_lock:
+            self.holds_all = True
+            if self.store is not None:
+                self.store.keep_snapshots()
 
     def open_saved(self, path: Path) -> Store:
         """Open a saved file for :meth:`adopt`. Call this on a worker thread. Raises StoreError or OSError."""
@@ -200,7 +210,9 @@ class StoreFile:
         cache_bytes = self._options.row_store_bytes * (1 if is_in_memory else 3) // 4
         store = open_store(file, self._options.root_key, cache_bytes)
         if self.shared is not None:
-            self.shared.attach(store)
+            attach_chunks(store, self.shared.checkpoints.chunks)
+        if self.holds_all:
+            store.keep_snapshots()
         return store
 
     def stop_fetching(self) -> None:

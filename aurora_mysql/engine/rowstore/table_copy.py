@@ -25,7 +25,7 @@ from aurora_mysql.engine.commit_log import MAX_INLINE_ENCODED_ROWS
 from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.engine.rowstore.layout import Batch, StoreLayout
 from aurora_mysql.engine.rowstore.load_policy import SMALL_TABLE_ROWS
-from aurora_mysql.engine.rowstore.native_changes import apply_change, collect_change, split_changes
+from aurora_mysql.engine.rowstore.native_changes import apply_change, collect_change, copy_rows, split_changes
 from aurora_mysql.engine.rowstore.pauses import Pauses
 from aurora_mysql.engine.rowstore.redefinition import Redefinition
 from aurora_mysql.engine.rowstore.store_file import StoreFile
@@ -49,6 +49,7 @@ _MAX_BACKLOG_ROWS = 100_000
 _MAX_BACKLOG_BYTES = 64 << 20
 #: While clients commit, a prefetch pauses for this many times its CPU time. They cache the pages that they need anyway.
 _PREFETCH_PAUSE_RATIO = 9
+_BUILD_RETRY_S = 60.0
 #: What the store, DuckDB and Arrow raise when a table can't be stored.
 STORE_ERRORS = (StoreError, FetchError, UnstorableError, OSError, StorageError, duckdb.Error, pa.ArrowException)
 
@@ -73,6 +74,7 @@ class TableCopy:
         native, layout: the definition that the applied changes have reached.
         last_layout: the definition after the changes that still wait.
         rows: an estimate of the table's size.
+        changed_lsn: the last commit that has changed the rows, or an LSN at which they were known to be current.
         recorded_values: the table's id and the version of its value statistics, when a scan last passed those on.
         on_idle: called when no change waits any more.
         on_failure: called with the error that has made the copy useless.
@@ -89,7 +91,8 @@ class TableCopy:
         self.recorded_values: tuple[int, int] | None = None
         self._backlog: deque[tuple[Lsn, TableChange | Redefinition]] = deque()
         self._backlog_rows = 0
-        self._defined_lsn = ZERO_LSN
+        self.changed_lsn = self._defined_lsn = ZERO_LSN
+        self._defers_builds = False
         #: For each change in the backlog, its memory, and its rows unless its commit is large. Their sums follow.
         self._sizes: deque[tuple[int, int]] = deque()
         self._backlog_bytes = 0
@@ -97,6 +100,13 @@ class TableCopy:
         self._applying: asyncio.Task[None] | None = None
         self._building: asyncio.Task[None] | None = None
         self._prefetching: asyncio.Task[None] | None = None
+
+    @classmethod
+    def create_empty(cls, file: StoreFile, workers: Workers, store: Store, layout: StoreLayout, lsn: Lsn) -> TableCopy:
+        """Return the copy of a table that the commit `lsn` creates."""
+        copy = cls(file, workers, store, store.create_table(layout.schema), layout, 0)
+        copy.native.finish_load(lsn)
+        return copy
 
     @property
     def is_idle(self) -> bool:
@@ -110,6 +120,7 @@ class TableCopy:
     def add_change(self, lsn: Lsn, change: TableChange, horizon_lsn: Lsn, commit_rows: int) -> None:
         """Apply a change, or queue it if the `commit_rows` up to here take too long."""
         self.rows += estimate_growth(change)
+        self.changed_lsn = lsn
         if self._applying is None and commit_rows <= MAX_INLINE_ROWS and self._is_quick(change):
             try:
                 apply_change(self.native, self.layout, lsn, change, horizon_lsn)
@@ -144,7 +155,7 @@ class TableCopy:
         return self._small_rows > _MAX_BACKLOG_ROWS or self._backlog_bytes > _MAX_BACKLOG_BYTES
 
     def add_redefinition(self, lsn: Lsn, redefinition: Redefinition) -> None:
-        self.last_layout = redefinition.layout
+        self.last_layout, self._defers_builds = redefinition.layout, False
         self._queue(lsn, redefinition)
 
     def complete(self, min_lsn: Lsn) -> None:
@@ -156,16 +167,31 @@ class TableCopy:
     def fork(self, lsn: Lsn) -> TableCopy:
         """Return a second copy of an idle table, which shares its files. Snapshots from `lsn` on may read it."""
         columns, indexes = range(len(self.layout.table.columns)), range(1, len(self.layout.indexes))
-        native = self.native.redefine(self.layout.schema, columns, indexes, None, lsn, is_fork=True)
+        snapshots = self._list_old_snapshots(lsn)
+        native = self.native.redefine(self.layout.schema, columns, indexes, None, lsn, snapshots, is_fork=True)
         fork = TableCopy(self._file, self._workers, self.store, native, self.layout, self.rows)
-        fork._defined_lsn = lsn
-        fork.complete(lsn)
+        fork.is_complete, fork.changed_lsn, fork._defined_lsn = self.is_complete, self.changed_lsn, lsn
         return fork
+
+    def _list_old_snapshots(self, lsn: Lsn) -> list[Lsn]:
+        """Return the snapshots that may read a definition of the commit `lsn`, although they are older."""
+        return self._file.list_snapshots(lsn) if self.is_complete and not self.layout.table.is_rebuild else []
+
+    def defer_builds(self) -> None:
+        """Build no index until :meth:`resume_builds`, or the next definition."""
+        self._defers_builds = True
+        self._stop_build()
+
+    def resume_builds(self) -> None:
+        self._defers_builds = False
+        if self.is_idle:
+            self._start_build()
 
     def may_yield_to(self, other: TableCopy) -> bool:
         """Return True if another copy of the table serves all that this one does."""
         own, others = ([index.columns for index in one.last_layout.more_indexes] for one in (self, other))
-        return self.is_complete and not other.native.has_unbuilt_indexes and own == others
+        serves_snapshots = not self._file.list_snapshots(other._defined_lsn)
+        return self.is_complete and not other.native.has_unbuilt_indexes and own == others and serves_snapshots
 
     def start_prefetch(self) -> None:
         """Read the table into the cache in the background. Reading a page costs more than a lookup."""
@@ -275,36 +301,66 @@ class TableCopy:
             return batch
 
         added = await self._workers.query(read_added) if new.added_query else None
+        self._stop_build()
+        try:
+            if not new.rewrites or new.layout.table.stored_columns != self.layout.table.stored_columns:
+                snapshots = self._list_old_snapshots(lsn)
+                self.native = self.native.redefine(new.layout.schema, new.columns, new.indexes, added, lsn, snapshots)
+        except UnstorableError as error:
+            raise ReloadError(error) from None
+        if new.rewrites:
+            await self._rewrite(lsn, new.layout)
+        self.layout, self._defined_lsn = new.layout, lsn
+        if self.rows <= SMALL_TABLE_ROWS and self.native.has_unbuilt_indexes:
+            await self._fill_indexes(lambda: self._build_steps(self.native, lsn))  # statements wait for this
+
+    async def _rewrite(self, lsn: Lsn, layout: StoreLayout) -> None:
+        """Store the rows again in `layout`, which has the native table's columns. Older snapshots lose the table."""
+        old, new = self.native, self.store.create_table(layout.schema)
+        try:
+            new.finish_load(ZERO_LSN)
+            await self._workers.run_steps(copy_rows(self._file, self.store, old, new, layout))
+            new.finish_load(lsn)
+            self.native, self.recorded_values = new, None
+        finally:
+            (old if self.native is new else new).drop()
+
+    def _start_build(self) -> None:
+        if self.is_complete and not self._defers_builds and self._building is None and self.native.has_unbuilt_indexes:
+            self._building = self._workers.start(self._run(self._build))
+
+    def _stop_build(self) -> None:
         if self._building is not None:
             self._building.cancel()
             self._building = None
-        try:
-            self.native = self.native.redefine(new.layout.schema, new.columns, new.indexes, added, lsn)
-        except UnstorableError as error:
-            raise ReloadError(error) from None
-        self.layout, self._defined_lsn = new.layout, lsn
-        if self.rows <= SMALL_TABLE_ROWS and self.native.has_unbuilt_indexes:
-            await self._workers.run_steps(self._build_steps(self.native, lsn))  # statements wait for this
-
-    def _start_build(self) -> None:
-        if self.is_complete and self._building is None and self.native.has_unbuilt_indexes:
-            self._building = self._workers.start(self._run(self._build))
 
     async def _build(self) -> None:
         async with self._workers.large_jobs:
             if self.native.has_unbuilt_indexes:
                 pauses = Pauses(lambda: self._file.position[0], 1)
-                steps = self._build_steps(self.native, self._defined_lsn, pauses.pause)
-                await self._workers.run_steps(pauses.add_to(steps))
+                native, lsn = self.native, self._defined_lsn
+                await self._fill_indexes(lambda: pauses.add_to(self._build_steps(native, lsn, pauses.pause)))
         self._building = None
+
+    async def _fill_indexes(self, start_steps: Callable[[], Generator[bool]]) -> None:
+        try:
+            await self._workers.run_steps(start_steps())
+        except (UnstorableError, StoreFullError, FetchError) as error:
+            if not self._file.holds_all:
+                raise error if isinstance(error, FetchError) else ReloadError(error) from None
+            # The rows are intact, and searches scan them meanwhile.
+            table = self.layout.table
+            log.warning("a new index of %r is built later: %s", f"{table.database}.{table.name}", error)
+            asyncio.get_running_loop().call_later(_BUILD_RETRY_S, self._retry_build)
+
+    def _retry_build(self) -> None:
+        if not self.is_dropped and self.is_idle:
+            self._start_build()
 
     def _build_steps(self, native: Table, lsn: Lsn, pause: Callable[[], None] | None = None) -> Generator[bool]:
         self._file.update_limit(self.store)
         filler = native.begin_build(self._file.path.parent, lsn)
-        try:
-            while filler.build():
-                yield True
-                self._file.update_limit(self.store)
-            self._file.finish_fill(self.store, filler, pause)
-        except (UnstorableError, StoreFullError) as error:
-            raise ReloadError(error) from None
+        while filler.build():
+            yield True
+            self._file.update_limit(self.store)
+        self._file.finish_fill(self.store, filler, pause)

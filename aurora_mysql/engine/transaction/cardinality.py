@@ -19,7 +19,7 @@ from aurora_mysql.catalog.duckdb_schema import duckdb_collation, quote
 from aurora_mysql.catalog.model import Index, IndexPart, Table
 from aurora_mysql.engine.rows.duckdb_values import fetch_all
 from aurora_mysql.engine.transaction.queries import run_query
-from aurora_mysql.engine.transaction.run_reads import read_committed_rows
+from aurora_mysql.engine.transaction.run_reads import query_committed
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
 
@@ -82,7 +82,7 @@ class Cardinalities:
 
     async def _count_within_budget(self, tx: Transaction, tables: Iterable[Table]) -> None:
         async def fetch(table: Table, sql: str) -> list[Row]:
-            return await read_committed_rows(tx, lambda cursor: fetch_all(cursor.execute(sql)), [table])
+            return await query_committed(tx, lambda cursor: fetch_all(cursor.execute(sql)), [table])
 
         deadline_s = time.monotonic() + _REFRESH_BUDGET_S
         with suppress(TimeoutError):  # the statement shows the earlier figures
@@ -107,9 +107,9 @@ class Cardinalities:
         changed_rows, prefixes, distinct = changes.get_changed_rows(table.id), _list_prefixes(table), {}
         await engine.apply_queue.wait(changes.last_lsn(table.id), [table])
         parts = list(dict.fromkeys(prefix[-1] for prefix in prefixes))
-        # DuckDB would read all rows of a view to sample it, but the runs replace only that name.
+        # DuckDB would read all rows of a view to sample it. But only the view's name leads to the runs.
         source, names = table.storage_name, table.stored_columns
-        if not tx.uses_columnar_copy:
+        if not tx.uses_columnar_copy or engine.columnar_copies.may_drop:
             source, names = table.physical_name, tuple(column.name for column in table.columns)
         hashes = {part: _write_hash(table, names, part) for part in parts}
         first = await fetch(f"SELECT {', '.join(hashes.values()) or 1} FROM {source} LIMIT {_MAX_FETCHED_ROWS + 1}")

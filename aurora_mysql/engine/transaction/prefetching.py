@@ -21,7 +21,7 @@ from aurora_mysql.engine.rowstore.lookup import IndexColumns
 from aurora_mysql.engine.transaction.locking import get_last_lsn, wait_until_applied
 from aurora_mysql.engine.transaction.row_reads import fetch_applied, get_stored
 from aurora_mysql.engine.transaction.row_search import RowSearch
-from aurora_mysql.engine.transaction.run_reads import read_committed_rows
+from aurora_mysql.engine.transaction.run_reads import query_committed
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
 
@@ -66,7 +66,7 @@ async def fetch_candidates(tx: Transaction, table: Table, wanted: Mapping[str, S
     names = {f"k{number}": name for number, name in enumerate(wanted) if _is_comparable(table, name)}
     arrays = {key: arrow_array(wanted[name], arrow_type(_get_column(table, name).type)) for key, name in names.items()}
     condition = " AND ".join(f"t.{quote(name)} IS NOT DISTINCT FROM k.{key}" for key, name in names.items())
-    return await read_committed_rows(tx, partial(_fetch_matching, table, pa.table(arrays), condition), [table])
+    return await query_committed(tx, partial(_fetch_matching, table, pa.table(arrays), condition), [table])
 
 
 def _get_column(table: Table, name: str) -> Column:

@@ -44,7 +44,7 @@ from aurora_mysql.engine.transaction.read_view import (
     take_commit,
     take_view,
 )
-from aurora_mysql.engine.transaction.run_reads import open_selected, put_runs, select_for_runs
+from aurora_mysql.engine.transaction.run_reads import RunSelection, open_runs, open_selected, put_runs, select_for_runs
 from aurora_mysql.engine.transaction.statement_view import StatementView
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.viewed_tables import ViewedTable
@@ -76,7 +76,10 @@ async def open_cursor(
     viewed = {one.table.id: one for one in (relations or {}).values() if isinstance(one, ViewedTable)}
     relations = {name: one for name, one in (relations or {}).items() if not isinstance(one, ViewedTable)}
     lookups = await find_lookups(tx, sql, params, [table for table in tables if table.id not in viewed])
-    engine.apply_queue.deferral.record_query(one for one in tables if one.id not in lookups and tx.uses_columnar_copy)
+    if tx.uses_columnar_copy:
+        scanned = [table for table in tables if table.id not in lookups]
+        engine.apply_queue.deferral.record_query(one for one in scanned if not engine.columnar_copies.lacks(one))
+        engine.columnar_copies.record_scans(scanned if tx.forced_columnar_copy is None else ())
     state = _reading_both(tx, tables, lookups, viewed) if viewed else _choose_state(tx, tables, latest, lookups, view)
     async with state as cursor:
         for table in tables:
@@ -105,7 +108,8 @@ def _choose_state(
     if tables and keeps_commit(tx, view) and not latest:
         return _reading_view(tx, tables, lookups, view)
     is_dirty = tx.isolation == "READ-UNCOMMITTED" and not latest
-    if lookups or (tables and (tx.engine.apply_queue.is_busy or not tx.uses_columnar_copy)):
+    scans_runs = not tx.uses_columnar_copy or bool(tx.engine.columnar_copies.list_lacking(tx.id, tables))
+    if lookups or (tables and (tx.engine.apply_queue.is_busy or scans_runs)):
         return _looking_up_newest(tx, tables, lookups, is_dirty, view)
     return _reading_newest(tx, tables, is_dirty, view)
 
@@ -133,13 +137,15 @@ async def _reading_view(
 ) -> AsyncIterator[duckdb.DuckDBPyConnection]:
     scanned, lsn = [table for table in tables if table.id not in lookups], await take_commit(tx, view)
     with ExitStack() as stack:
-        runs = open_selected(tx, await select_for_runs(tx, scanned), lsn, stack)
+        looked_up = [lookup.table for lookup in lookups.values()]
+        runs = await open_runs(tx, scanned, lsn, stack, looked_up, get_view_id(tx, view))
         snapshot = await open_view_snapshot(tx, [table for table in tables if table.id not in runs], lookups, view)
         try:
             for table_id, planned in lookups.items():
                 lookup = await resolve_join(tx, planned, snapshot)
-                if (rows := await read_row_store(tx, lookup, snapshot.lsn)) is None:
-                    rows = await read_snapshot(tx, lookup, snapshot)
+                rows: Sequence[Row] | RunSource | None = await read_row_store(tx, lookup, snapshot.lsn)
+                if rows is None:
+                    rows = runs.get(table_id) or await read_snapshot(tx, lookup, snapshot)
                 await _refresh_overlays(tx, snapshot, [lookup.table], {table_id: rows}, view)
             await _refresh_overlays(tx, snapshot, scanned, runs, view)
             yield snapshot.cursor
@@ -159,33 +165,47 @@ async def _looking_up_newest(
     """Read both stores at one LSN. Only the tables that DuckDB must serve wait for the applier."""
     engine = tx.engine
     scanned = [table for table in tables if table.id not in lookups]
-    in_runs = await select_for_runs(tx, scanned)
-    in_duckdb = [table for table in scanned if table not in in_runs]
+    looked_up = [lookup.table for lookup in lookups.values()]
+    declined: list[Table] = []
     while True:
-        lsn = engine.visible_lsn
-        snapshot = await _open_newest(tx, in_duckdb, lsn)
+        selection = await select_for_runs(tx, scanned, looked_up)
+        in_runs = [table for table in selection.tables if table in selection.required or table not in declined]
+        in_duckdb = [table for table in (*scanned, *declined) if table not in in_runs]
         with ExitStack() as stack:
+            # These keep the versions from `lsn` on, because DuckDB's snapshot decides only later which are read.
+            lsn = engine.visible_lsn
+            if open_selected(tx, RunSelection(selection.required, selection.required), lsn, stack) is None:
+                await asyncio.sleep(0)
+                continue
+            snapshot = await _open_newest(tx, in_duckdb, lsn)
             stack.callback(engine.read_views.release, [snapshot])
             newest_lsn = engine.visible_lsn  # first, so that the next line covers it
             is_newest = _get_last_lsn(tx, in_duckdb) <= max(snapshot.lsn, snapshot.base_lsn)
-            lsn = max(newest_lsn if is_newest else lsn, snapshot.base_lsn)
-            runs = open_selected(tx, in_runs, lsn, stack)
+            # The row store may still be applying a later commit, which it would always do during a long load.
+            is_newest &= not any(_has_backlog(tx, table) for table in selection.required)
+            lsn = max(newest_lsn if is_newest else lsn, snapshot.base_lsn if in_duckdb or not in_runs else ZERO_LSN)
+            if (runs := open_selected(tx, RunSelection(in_runs, selection.required), lsn, stack)) is None:
+                continue
             if len(runs) < len(in_runs):
-                in_duckdb += [table for table in in_runs if table.id not in runs]
-                in_runs = [table for table in in_runs if table.id in runs]
+                declined += [table for table in in_runs if table.id not in runs]
                 continue
             for table_id, planned in lookups.items():
                 lookup = await resolve_join(tx, planned, snapshot)
                 is_applied = lookup.table in in_duckdb
                 rows = await (read_snapshot(tx, lookup, snapshot) if is_applied else read_row_store(tx, lookup, lsn))
-                if rows is None:
-                    in_duckdb.append(lookup.table)
+                if (source := runs.get(table_id) if rows is None else rows) is None:
+                    declined.append(lookup.table)
                     break
-                await _refresh_overlays(tx, snapshot, [lookup.table], {table_id: rows}, view, is_dirty)
+                await _refresh_overlays(tx, snapshot, [lookup.table], {table_id: source}, view, is_dirty)
             else:
                 await _refresh_overlays(tx, snapshot, scanned, runs, view, is_dirty)
                 yield snapshot.cursor
                 return
+
+
+def _has_backlog(tx: Transaction, table: Table) -> bool:
+    stored = tx.engine.row_store.table(table.id)
+    return stored is None or stored.readable is None
 
 
 async def _open_newest(tx: Transaction, tables: Sequence[Table], lsn: Lsn) -> Snapshot:

@@ -18,7 +18,7 @@ from aurora_mysql.engine.rows.duckdb_values import fetch_all, fetch_batches
 from aurora_mysql.engine.transaction.locking import wait_until_applied
 from aurora_mysql.engine.transaction.row_reads import get_stored
 from aurora_mysql.engine.transaction.row_search import RowSearch
-from aurora_mysql.engine.transaction.run_reads import read_committed_rows
+from aurora_mysql.engine.transaction.run_reads import query_committed
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
 
@@ -52,7 +52,7 @@ class RowBatch:
         tx, table = self._tx, self.search.table
         with tx.engine.apply_queue.keeping_merged([table]):
             await wait_until_applied(tx, table)
-            await read_committed_rows(tx, partial(self._fetch, wanted), [table])
+            await query_committed(tx, partial(self._fetch, wanted), [table])
 
     def try_catch_up(self) -> bool:
         """Apply the commits since the batch began, some of which it may have. Return False if they are too many."""

@@ -21,7 +21,7 @@ from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.engine.rowstore.table_rows import TableRows
 from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb
 from aurora_mysql.engine.transaction.read_view import keeps_commit, open_view_snapshot, take_commit
-from aurora_mysql.engine.transaction.run_reads import fetch_from_runs, read_committed_rows
+from aurora_mysql.engine.transaction.run_reads import fetch_from_runs, query_committed
 from aurora_mysql.engine.transaction.statement_view import StatementView
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.waits import Wait, Waiting
@@ -186,7 +186,7 @@ async def fetch_applied(tx: Transaction, table: Table, fetch: Fetch) -> tuple[Ta
         while True:
             stored = await wait_for_bulk_changes(tx, table)
             applied_lsn = engine.applied_lsn
-            rows = await read_committed_rows(tx, fetch, [table])
+            rows = await query_committed(tx, fetch, [table])
             is_unmoved = engine.applied_lsn == applied_lsn and stored.bulk_lsn <= applied_lsn
             if is_unmoved or engine.row_store.changes.last_lsn(table.id) <= applied_lsn:
                 return stored, rows

@@ -45,8 +45,10 @@ class Transaction:
     allows_statement_view = False
     #: Whether the statement's calls of DuckDB should take long, and whether one did.
     expects_long = took_long = False
-    #: Its queries read the columnar copies whatever the session says, because it compares them with the runs.
-    requires_columnar_copy = False
+    #: Replaces the session's `aurora_columnar_copy`, as for a comparison of a copy with its runs.
+    forced_columnar_copy: bool | None = None
+    #: The tables' runs that its statements have opened.
+    run_scans = 0
     #: The number of its locks when the transaction last waited to replace them with table locks.
     locks_at_escalation = 0
     #: Committed rows that were fetched in advance: a table's last LSN and the row of each value, by table and index.
@@ -109,7 +111,8 @@ class Transaction:
     @property
     def uses_columnar_copy(self) -> bool:
         """False if DuckDB is to scan the runs of all tables (aurora_columnar_copy)."""
-        return self.requires_columnar_copy or bool(self.ctx.variables.get("aurora_columnar_copy", True))
+        forced = self.forced_columnar_copy
+        return bool(self.ctx.variables.get("aurora_columnar_copy", True)) if forced is None else forced
 
     async def use_table(self, table: Table) -> None:
         """Keep the definition of `table` from changing until the transaction ends.

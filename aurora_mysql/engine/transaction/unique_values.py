@@ -24,7 +24,7 @@ from aurora_mysql.engine.transaction.row_reads import (
     read_latest,
     wait_for_bulk_changes,
 )
-from aurora_mysql.engine.transaction.run_reads import fetch_from_runs, read_committed_rows
+from aurora_mysql.engine.transaction.run_reads import fetch_from_runs, query_committed
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
 
@@ -74,7 +74,7 @@ async def check_counters(tx: Transaction, table: Table) -> None:
         sql = f"SELECT {', '.join(maximums)} FROM {table.physical_name}"
         applied = (0,) * len(names)
         if table.storage_name not in tx.engine.column_store.unwritten:
-            (applied,) = await read_committed_rows(tx, lambda cursor: cursor.execute(sql).fetchall(), [table])
+            (applied,) = await query_committed(tx, lambda cursor: cursor.execute(sql).fetchall(), [table])
         for name, limit, value in zip(names, limits, applied, strict=True):
             position = table.position[name.lower()]
             values = (value or 0, *(row[position] or 0 for row in unapplied))
@@ -103,8 +103,8 @@ async def find_duplicated_keys(tx: Transaction, table: Table, *, any_size: bool 
     The first call searches the table, unless it is too large for a write to wait for; `any_size` always searches.
     """
     stored = tx.engine.row_store.table(table.id)
-    if stored is None:
-        return False
+    if stored is None or tx.engine.columnar_copies.list_lacking(tx.id, [table]):
+        return False  # the runs have one row for each key
     if stored.keys.is_integer and (any_size or not (stored.duplicates_searched or stored.readable)):
         await wait_for_bulk_changes(tx, table)
         name, key = f"vol.main.{table.physical_name}", quote(table.key_columns[0])

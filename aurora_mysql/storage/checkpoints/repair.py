@@ -121,5 +121,5 @@ class StoreRepair:
         for name in set(state.all_chunks) - done:
             chunks.replicate(name)
             done.add(name)
-        chunks.copy_runs(chunks, set(state.run_chunks) - done)
-        done.update(state.run_chunks)
+        chunks.copy_runs(chunks, set(state.optional_chunks) - done)
+        done.update(state.optional_chunks)

@@ -93,7 +93,7 @@ def choose_expired(
 
 def choose_without_runs(checkpoints: Iterable[Checkpoint]) -> list[Checkpoint]:
     """Return the older checkpoints that should give up their runs, because merges have replaced too many of those."""
-    with_runs = sorted((one for one in checkpoints if one.runs is not None), key=lambda one: one.lsn, reverse=True)
+    with_runs = sorted((one for one in checkpoints if one.optional_chunks), key=lambda one: one.lsn, reverse=True)
     kept = set[str]()
     for position, checkpoint in enumerate(with_runs):
         kept.update(checkpoint.run_chunks)
@@ -119,6 +119,8 @@ def list_changed_chunks(checkpoint: Checkpoint, base: Checkpoint) -> list[int]:
 
 
 def is_mostly_new(checkpoint: Checkpoint, base: Checkpoint) -> bool:
+    if checkpoint.has_only_runs:
+        return 2 * len(set(checkpoint.run_chunks).difference(base.run_chunks)) >= len(checkpoint.run_chunks)
     if 2 * count_shared(checkpoint.chunks, base.chunks) > len(checkpoint.chunks):
         return False
     return 2 * len(list_changed_chunks(checkpoint, base)) >= len(checkpoint.chunks)

@@ -46,7 +46,7 @@ from aurora_mysql.storage.chunks.reencoding import reencode
 from aurora_mysql.storage.chunks.store import ChunkStore
 from aurora_mysql.storage.remote.gc_lock import DistributedGcLock
 from aurora_mysql.storage.remote.locator import get_locator
-from aurora_mysql.util.formats import ClusterFormats, Formats
+from aurora_mysql.util.formats import ClusterFormats, Format, Formats
 from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 __all__ = ["CHUNKS_ONLY_LSN", "MIN_CHECKPOINTS", "OTHER_HISTORY", "Checkpoint", "CheckpointStore"]
@@ -120,8 +120,14 @@ class CheckpointStore:
             self._check_pinned(checkpoint)
             self.check_history()
             self.set_aside_foreign()
+            # An instance that has dropped a columnar copy could get that table only from runs.
+            if not checkpoint.has_only_runs and Format.RUN_CHECKPOINTS.is_known and self.has_run_checkpoint():
+                raise StorageError("the cluster's checkpoints have become runs meanwhile")
             self.manifests.write_new(CHECKPOINTS, to_manifest_name(checkpoint.lsn), checkpoint, check)
             self.collector.collect(check, *self._apply_retention(time.time_ns() // 1000), may_defer=True)
+
+    def has_run_checkpoint(self) -> bool:
+        return any(one.has_only_runs for one in self.summarize())
 
     def record_proof(self, checkpoint: Checkpoint) -> None:
         """Record that the published and pinned `checkpoint` was read in full. Raises StorageError."""
@@ -140,6 +146,7 @@ class CheckpointStore:
             if (old := next((one for one in checkpoints if one.base_lsn == one.lsn == lsn), None)) is None:
                 raise StorageError("it has expired")
             self.check_own(old)
+            assert not old.has_only_runs, "a crash during the replacement could lose both versions"
             # The latest time counts if a store misses this write, or has got an earlier one that failed.
             created_us = max(old.created_us + 1, time.time_ns() // 1000)
             formats = old.formats | self.formats.read().active
@@ -316,6 +323,7 @@ class CheckpointStore:
         Raises:
             StorageError: no store has an intact copy of a chunk, or `target` can't be written.
         """
+        assert not checkpoint.has_only_runs
         self.check_key(checkpoint)
         if not checkpoint.chunks:
             return
@@ -329,6 +337,11 @@ class CheckpointStore:
             raise StorageError(f"checkpoint at LSN {checkpoint.lsn} can't be restored: {error}") from error
         finally:
             temporary.unlink(missing_ok=True)
+
+    def read_metadata(self, checkpoint: Checkpoint) -> bytes:
+        """Return what a checkpoint that has only runs stores in place of a DuckDB file. Raises StorageError."""
+        self.check_key(checkpoint)
+        return b"".join(self.chunks.get_all(checkpoint.chunks))
 
     def read_redo(self, checkpoint: Checkpoint) -> Iterator[bytes]:
         """Iterate over the chunks of the checkpoint's archived redo. Raises StorageError if one is lost."""
@@ -446,7 +459,7 @@ class CheckpointStore:
             StorageError: the name is invalid or in use, a chunk is damaged, or fewer than two stores accepted it.
         """
         self.check_new_name(name)
-        snapshot = snapshot.omit_runs()
+        snapshot = snapshot.omit_optional_runs()
         if not self.name_lists.should_index(len(snapshot.chunks)):
             snapshot = dataclasses.replace(snapshot, chunks=tuple(snapshot.chunks))
         with self.pin(lambda _: snapshot):
@@ -577,7 +590,7 @@ class CheckpointStore:
         self.manifests.drop(CHECKPOINTS, lambda key: key in keys or key.endswith(".tmp"))
         retained = [one for one in checkpoints if one.lsn not in expired]
         reduced = {one.lsn: one for one in choose_without_runs(retained) if self._try_remove_runs(one)}
-        retained = [one.omit_runs() if one.lsn in reduced else one for one in retained]
+        retained = [one.omit_optional_runs() if one.lsn in reduced else one for one in retained]
         return retained, [*reduced.values(), *(one for one in checkpoints if one.lsn in expired)]
 
     def _try_remove_runs(self, checkpoint: Checkpoint) -> bool:

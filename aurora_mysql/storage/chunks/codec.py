@@ -30,10 +30,15 @@ PART_OFFSET = _HEAD.size
 
 
 class ChunkCodec(Protocol):
-    """Converts chunks to and from their stored form. `root_id` identifies the root key (empty: unencrypted)."""
+    """Converts chunks to and from their stored form. `root_id` identifies the root key (empty: unencrypted).
+
+    The keys of the runs' files are derived from `run_secret`.
+    """
 
     @property
     def root_id(self) -> str: ...
+    @property
+    def run_secret(self) -> bytes: ...
     def name(self, data: bytes) -> str: ...
     def pack(self, data: bytes, name: str) -> bytes: ...
     def unpack(self, packed: bytes, name: str) -> bytes | None:
@@ -45,6 +50,8 @@ class PlainChunks:
     """Stores a chunk as one zstd frame, named by the digest of its content."""
 
     root_id = ""
+    #: Without a root key the runs' cipher only detects damage, and they are as readable as the other chunks.
+    run_secret = b""
 
     def name(self, data: bytes) -> str:
         return hashlib.blake2b(data, digest_size=NAME_BYTES).hexdigest()
@@ -63,7 +70,7 @@ class EncryptedChunks:
     def __init__(self, root: RootKey) -> None:
         self._root = root
         self._name_key = root.derive("chunk names", b"")
-        self.root_id = root.id
+        self.root_id, self.run_secret = root.id, root.derive("row store", b"")
 
     def name(self, data: bytes) -> str:
         return hashlib.blake2b(data, digest_size=NAME_BYTES, key=self._name_key).hexdigest()

@@ -37,24 +37,30 @@ class _Envelope(TypedDict):
 
 @dataclass(frozen=True, slots=True)
 class SharedRuns:
-    """The row store's large tables, shortly before the `base_lsn` of their checkpoint. The field names are stored.
+    """The row store's tables, shortly before the `base_lsn` of their checkpoint. The field names are stored.
 
     Attributes:
         root: what the core needs to open them, in Base64. It has no user data.
         parts: the chunks of their files.
         redo: the chunks of the redo that brings them to `base_lsn`.
         indexed_tables: how many of the tables have all their indexes.
+        has_all_tables: they are the checkpoint's only form of the rows. Otherwise they are just its large tables.
+        size_bytes: the size of their files, if they have all tables.
     """
 
     root: str
     parts: tuple[str, ...] = ()
     redo: tuple[str, ...] = ()
     indexed_tables: int = 0
+    has_all_tables: bool = False
+    size_bytes: int = 0
 
 
 @dataclass(frozen=True, slots=True)
 class Checkpoint:
     """A DuckDB file at `base_lsn`, and the redo that brings it to `lsn`. The field names are stored.
+
+    In one that :attr:`has_only_runs`, the file is not DuckDB's, but has just the catalog, counters and statistics.
 
     Attributes:
         lsn: the last LSN that it contains.
@@ -71,7 +77,7 @@ class Checkpoint:
         proved: a process has read all tables of the file. The first release did not.
         checked: the blocks in which the file differs from a proved or checked one were verified.
         formats: the formats that its reader must support, stored as a `Requirement`.
-        runs: the same rows in the row store's format. They can be built again from the DuckDB file.
+        runs: the rows in the row store's format. Those beside a DuckDB file can be built again from it.
     """
 
     lsn: Lsn
@@ -101,6 +107,15 @@ class Checkpoint:
         return self.proved or self.checked
 
     @property
+    def has_only_runs(self) -> bool:
+        return self.runs is not None and self.runs.has_all_tables
+
+    @property
+    def data_bytes(self) -> int:
+        """The size of the file and of the runs that it can't do without."""
+        return self.size_bytes + (0 if self.runs is None else self.runs.size_bytes)
+
+    @property
     def commit_time_us(self) -> int:
         """The exact time of the last commit, which identifies its history; 0 if `time_us` may be a later time."""
         return self.time_us if self.is_verified and self.lsn and self.time_us != self.created_us else 0
@@ -108,7 +123,7 @@ class Checkpoint:
     @property
     def all_chunks(self) -> tuple[str, ...]:
         """All chunks that it needs, beginning with its index chunks. Raises StorageError if one can't be read."""
-        return (*get_index(self.chunks), *self.chunks, *self.redo)
+        return (*get_index(self.chunks), *self.chunks, *self.redo, *self.omit_optional_runs().run_chunks)
 
     @property
     def listed_chunks(self) -> tuple[str, ...]:
@@ -117,11 +132,15 @@ class Checkpoint:
 
     @property
     def run_chunks(self) -> tuple[str, ...]:
-        """The chunks that it retains but can do without, so their loss must stop no restore and no copy."""
         return () if self.runs is None else (*self.runs.parts, *self.runs.redo)
 
-    def omit_runs(self) -> Checkpoint:
-        return replace(self, runs=None)
+    @property
+    def optional_chunks(self) -> tuple[str, ...]:
+        """The chunks that it retains but can do without, so their loss must stop no restore and no copy."""
+        return () if self.has_only_runs else self.run_chunks
+
+    def omit_optional_runs(self) -> Checkpoint:
+        return self if self.has_only_runs else replace(self, runs=None)
 
 
 def encode_manifest(checkpoint: Checkpoint) -> bytes:
@@ -169,7 +188,7 @@ def decode_manifest(data: bytes, source: str, read_index: ReadIndex = refuse_rea
             lists["chunks"] = IndexedNames(values.pop("index"), values.pop("chunk_count"), read_index)
         if runs := values.get("runs"):
             parts, redo = tuple(runs["parts"]), tuple(runs["redo"])
-            values["runs"] = SharedRuns(runs["root"], parts, redo, runs.get("indexed_tables", 0))
+            values["runs"] = SharedRuns(**runs | {"parts": parts, "redo": redo})
         flags = {key: document.get(key, False) for key in ("proved", "checked")}
         return Checkpoint(**{**values, **lists, **flags})
     except (ValueError, KeyError, TypeError, AttributeError) as error:

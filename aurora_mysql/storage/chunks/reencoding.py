@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 
 from aurora_mysql.storage.chunks.index import IndexedNames, get_index
 from aurora_mysql.storage.chunks.manifest import Checkpoint
+from aurora_mysql.storage.chunks.run_files import reseal_runs
 from aurora_mysql.storage.chunks.store import ChunkStore
 
 
@@ -16,7 +17,8 @@ def reencode(state: Checkpoint, source: ChunkStore, target: ChunkStore, progress
     Raises:
         StorageError: a chunk is lost, or too few stores accepted one.
     """
-    names = list(dict.fromkeys((*state.chunks, *state.redo)))
+    runs = state.omit_optional_runs().runs
+    names = list(dict.fromkeys((*state.chunks, *state.redo, *(() if runs is None else runs.redo))))
     copies: dict[str, str] = {}
     for name, copy in zip(names, target.put_all(source.get_all(names)), strict=True):
         copies[name] = copy
@@ -26,10 +28,13 @@ def reencode(state: Checkpoint, source: ChunkStore, target: ChunkStore, progress
         chunks = IndexedNames.build(chunks, {}, len(chunks), target.read_index)
         target.put_index(chunks)
         progress(len(index))
+    if runs is not None:
+        runs = reseal_runs(runs, source, target, progress)
+        runs = dataclasses.replace(runs, redo=tuple(copies[name] for name in runs.redo))
     return dataclasses.replace(
         state,
         chunks=chunks,
         redo=tuple(copies[name] for name in state.redo),
         root=target.codec.root_id,
-        runs=None,  # their blocks are sealed with the source's key
+        runs=runs,
     )

@@ -4,7 +4,7 @@ import pytest
 
 from aurora_mysql.engine import verify
 from aurora_mysql.engine.rowstore.store_file import NEWEST
-from aurora_mysql.engine.verify import find_mismatched_indexes, find_mismatched_keys
+from aurora_mysql.engine.verify import check_row_store, find_mismatched_keys
 from tests.support.restartable import with_restartable
 from tests.support.schema_session import with_session
 
@@ -26,7 +26,7 @@ def test_missing_changed_and_extra_rows_are_detected(tmp_path):
         stored.copy.native.apply([(1,)], rows, engine.visible_lsn, 0)
         assert await find_mismatched_keys(engine, schema.ctx, table) == [(1,), (2,), (9,)]
         engine.row_store.file.store.flush(NEWEST)
-        assert await find_mismatched_indexes(engine, schema.ctx, table) == []
+        assert await check_row_store(engine, schema.ctx, table) == []
 
     with_session(tmp_path, work)
 
@@ -39,10 +39,10 @@ def test_an_index_that_differs_from_the_rows_is_named(tmp_path):
         stored = engine.row_store.table(table.id)
         assert await engine.row_store.require(stored)
         engine.row_store.file.store.flush(NEWEST)
-        assert await find_mismatched_indexes(engine, schema.ctx, table) == []
+        assert await check_row_store(engine, schema.ctx, table) == []
         # The two columns trade places, and the index keeps its entries.
         stored.copy.native = stored.copy.native.redefine(stored.layout.schema, [0, 2, 1], [1], None, engine.visible_lsn)
-        assert await find_mismatched_indexes(engine, schema.ctx, table) == [
+        assert await check_row_store(engine, schema.ctx, table) == [
             "The row store's index of (a) doesn't match its rows"
         ]
 

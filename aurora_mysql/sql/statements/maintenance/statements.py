@@ -9,7 +9,7 @@ import duckdb
 from aurora_mysql.catalog.duckdb_schema import has_old_keys, list_inexact_columns
 from aurora_mysql.catalog.model import ColumnType, Table
 from aurora_mysql.engine.duplicate_rows import describe_duplicates
-from aurora_mysql.engine.verify import NotComparedError, find_mismatched_indexes, find_mismatched_keys
+from aurora_mysql.engine.verify import NotComparedError, check_row_store, find_mismatched_keys
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.access.privileges import accounts_of, has_privilege
 from aurora_mysql.sql.context.plan import Plan, PlanContext
@@ -52,7 +52,7 @@ async def _analyze_table(table: Table, services: InstanceServices, ctx: SessionC
 async def _check_rows(plan_ctx: PlanContext, ctx: SessionContext, table: Table) -> list[tuple[str, str]]:
     """Return the messages of CHECK TABLE ... EXTENDED, or none if all is well."""
     findings, status = list(await describe_duplicates(plan_ctx.engine, ctx, table)), ("error", "Corrupt")
-    findings += await find_mismatched_indexes(plan_ctx.engine, ctx, table)
+    findings += await check_row_store(plan_ctx.engine, ctx, table)
     try:
         differing = await find_mismatched_keys(plan_ctx.engine, ctx, table)
         findings += [f"Memory and DuckDB differ at key {key}" for key in differing]

@@ -197,8 +197,8 @@ def test_a_copy_of_wide_rows_begins_after_their_scan_has_ended(server, session, 
     size = server.services.engine.options.memory_limit_bytes // 7000
     query(session, "ALTER TABLE t MODIFY text LONGTEXT")
     query(session, f"INSERT INTO t SELECT n, n, REPEAT('x', {size}) FROM n WHERE n < 150")
-    events, fetch, write = [], table_scan.CopyScan._fetch, HiddenTable.write
-    monkeypatch.setattr(table_scan.CopyScan, "_fetch", lambda *args: events.append("fetch") or fetch(*args))
+    events, fetch, write = [], table_scan.ColumnarScan._fetch, HiddenTable.write
+    monkeypatch.setattr(table_scan.ColumnarScan, "_fetch", lambda *args: events.append("fetch") or fetch(*args))
     monkeypatch.setattr(HiddenTable, "write", lambda *args, **more: events.append("write") or write(*args, **more))
     query(session, "ALTER TABLE t MODIFY v BIGINT")
     assert events == sorted(events) and events.count("write") > 1

@@ -11,12 +11,14 @@ use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::PyBytes;
 
 use super::convert::duplicate_descriptor;
-use super::shared_runs::{PythonObjects, RunFile};
+use super::shared_runs::{PythonObjects, RunFile, format_salt};
 use super::table::{Layout, Table, parse_schema};
+use crate::base::error::Error;
 use crate::base::ids::Lsn;
-use crate::runs::cipher::Secret;
+use crate::runs::cipher::{Salt, Secret};
 use crate::runs::cold_disk::{CachedPages, ColdDisk};
 use crate::runs::disk::Disk;
+use crate::runs::objects::PART_BYTES;
 use crate::store;
 
 #[pyclass(frozen)]
@@ -128,6 +130,20 @@ impl Store {
         Ok(((position.lsn, position.commit_time_us), tables.into_iter().map(SavedTable).collect()))
     }
 
+    fn reseal_shared(&self, py: Python, root: &[u8], secret: Vec<u8>, write: Py<PyAny>) -> PyResult<Vec<u8>> {
+        let mut failure = None;
+        let write_file = |salt: &Salt, content: &[u8]| {
+            let mut parts = content.chunks(PART_BYTES as usize).enumerate();
+            let written = Python::attach(|py| {
+                parts.try_for_each(|(number, part)| write.call1(py, (format_salt(salt), number, part)).map(drop))
+            });
+            failure = written.err();
+            if failure.is_none() { Ok(()) } else { Err(Error::Unavailable("a part can't be written".into())) }
+        };
+        let root = py.detach(|| self.0.reseal_shared(root, &Secret(secret), write_file));
+        failure.map_or_else(|| Ok(root?), Err)
+    }
+
     fn list_files(&self) -> Vec<RunFile> {
         self.0.file.list_files().into_iter().map(RunFile).collect()
     }
@@ -135,6 +151,10 @@ impl Store {
     fn set_overflow(&self, is_overflowing: bool, merges_remote_files: bool) {
         self.0.is_overflowing.store(is_overflowing, SeqCst);
         self.0.merges_remote_files.store(merges_remote_files, SeqCst);
+    }
+
+    fn keep_snapshots(&self) {
+        self.0.keeps_snapshots.store(true, SeqCst);
     }
 
     fn maintain_cache(&self, py: Python, is_needed: bool) -> PyResult<bool> {

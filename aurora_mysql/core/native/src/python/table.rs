@@ -18,7 +18,7 @@ use crate::base::ids::Lsn;
 use crate::inverted::Splitter;
 use crate::runs::page_waits::fetch_by_repeating;
 use crate::store::before_images::{BeforeImages, Replaced, estimate_bytes};
-use crate::store::definition::Origin;
+use crate::store::definition::{Definition, Origin};
 use crate::store::entry_buffer::EntryBuffer;
 use crate::store::record::{IndexPart, Record, Schema, Write};
 use crate::store::scan::{KeyRange, Scan};
@@ -211,7 +211,8 @@ impl Table {
         })?)
     }
 
-    #[pyo3(signature = (layout, columns, indexes, added, lsn, is_fork=false))]
+    #[pyo3(signature = (layout, columns, indexes, added, lsn, snapshots=Vec::new(), is_fork=false))]
+    #[expect(clippy::too_many_arguments)]
     fn redefine(
         &self,
         layout: Layout,
@@ -219,6 +220,7 @@ impl Table {
         indexes: Vec<Option<usize>>,
         added: Option<Batch>,
         lsn: Lsn,
+        snapshots: Vec<Lsn>,
         is_fork: bool,
     ) -> PyResult<Self> {
         let (schema, mut row) = (parse_schema(layout)?, Vec::new());
@@ -241,7 +243,8 @@ impl Table {
         let indexes = indexes.into_iter().map(|origin| origin.map_or(Origin::Added(()), Origin::Kept)).collect();
         let history = self.table.describe().evolve(columns.collect::<PyResult<_>>()?, indexes)?;
         let define = if is_fork { store::Store::fork } else { store::Store::redefine };
-        Ok(Self { table: define(&self.store, &self.table, schema, history, lsn)?, store: self.store.clone() })
+        let table = define(&self.store, &self.table, Definition::new(schema, history)?, lsn, &snapshots)?;
+        Ok(Self { table, store: self.store.clone() })
     }
 
     #[pyo3(signature = (records, deleted, rows, batches, before=None))]

@@ -24,7 +24,7 @@ use crate::base::ids::Lsn;
 use crate::values::key;
 
 pub const FILE_VERSION: u32 = 2;
-pub(super) const KEY_PURPOSE: &str = "run";
+pub const KEY_PURPOSE: &str = "run";
 pub(super) const MAX_BLOCK_BYTES: usize = 1 << 30;
 /// Every read needs its file's root, so one of up to this size stays outside the cache. Only long keys give a larger one.
 pub(super) const MAX_PINNED_BYTES: usize = 2 * BLOCK_BYTES;

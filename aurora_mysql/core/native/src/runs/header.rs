@@ -5,7 +5,7 @@ use crate::base::error::{Error, Result};
 
 /// Raise this when the encoding of the local file, of records, of values or of keys changes. Files of other versions are
 /// discarded.
-pub const FORMAT_VERSION: u32 = 5;
+pub const FORMAT_VERSION: u32 = 6;
 pub(super) const HEADER_BYTES: usize = 4096;
 const MAGIC: &[u8; 12] = b"aurora-rows\n";
 

@@ -47,6 +47,7 @@ impl Store {
     /// With `moves_all`, later versions follow, each with its LSN.
     pub fn flush(&self, horizon_lsn: Lsn, moves_all: bool) -> Result<usize> {
         let tables: Vec<_> = self.tables.lock().unwrap().values().cloned().collect();
+        tables.iter().for_each(|table| table.release_snapshots(horizon_lsn));
         self.flush_and_merge(&tables, || {
             let (_writing, last_lsn) = (self.write_lock.lock(), if moves_all { NEWEST } else { horizon_lsn });
             tables.iter().map(|table| self.flush_table(table, horizon_lsn, last_lsn)).sum()
@@ -166,6 +167,7 @@ impl Store {
         is_hot: bool,
     ) -> Result<()> {
         let max_old_bytes = MAX_OLD_BYTES.min(self.file.measure_room_bytes() / OLD_ROOM_DIVISOR);
+        let max_old_bytes = (!self.keeps_snapshots.load(SeqCst)).then_some(max_old_bytes);
         let seen_lsn = prepare_snapshots(table, &changes, horizon_lsn, max_old_bytes);
         let mut unproved =
             VecDeque::from_iter(changes.chunk_by(|one, next| one.key == next.key).map(|all| all[all.len() - 1]));
@@ -277,14 +279,15 @@ fn measure_stored(record: Record) -> usize {
 }
 
 /// Tells the snapshots that the runs can't serve after `changes` to give up. Returns an LSN that all others see.
-fn prepare_snapshots(table: &Table, changes: &[Change], horizon_lsn: Lsn, max_old_bytes: u64) -> Lsn {
+fn prepare_snapshots(table: &Table, changes: &[Change], horizon_lsn: Lsn, max_old_bytes: Option<u64>) -> Lsn {
     let find_newest = |last| changes.iter().map(|it| it.lsn).filter(|&lsn| lsn <= last).max().unwrap_or_default();
     let horizon_lsn = table.data.memtable.read().unwrap().limit_horizon(horizon_lsn);
     let (seen_lsn, newest_lsn) = (find_newest(horizon_lsn), find_newest(NEWEST));
     let memtable = &mut *table.data.memtable.write().unwrap();
     let OldVersions { lsn, size_bytes } = &mut memtable.old_versions;
-    let is_served = memtable.min_lsn <= memtable.horizon_lsn && !table.data.is_loading.load(SeqCst);
-    let keeps_old = newest_lsn > horizon_lsn && is_served && *size_bytes < max_old_bytes;
+    let is_served = memtable.min_lsn <= memtable.horizon_lsn;
+    let is_allowed = max_old_bytes.is_none_or(|max_bytes| is_served && *size_bytes < max_bytes);
+    let keeps_old = newest_lsn > horizon_lsn && is_allowed && !table.data.is_loading.load(SeqCst);
     if keeps_old {
         *lsn = newest_lsn.max(*lsn);
     }

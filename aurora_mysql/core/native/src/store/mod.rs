@@ -54,7 +54,7 @@ use crate::runs::cipher::Secret;
 use crate::runs::disk::Disk;
 use crate::runs::local_file::LocalFile;
 use before_images::Replaced;
-use definition::{Definition, History};
+use definition::Definition;
 use memtable::{Memtable, Version};
 use merge::RunningMerge;
 use record::{Record, Schema, Write};
@@ -72,6 +72,8 @@ pub struct Store {
     pub is_overflowing: AtomicBool,
     /// Merges may fetch their inputs. Otherwise another instance merges those, or they are still being downloaded.
     pub merges_remote_files: AtomicBool,
+    /// Nothing else has the rows of old snapshots, so the runs keep their versions whatever that costs.
+    pub keeps_snapshots: AtomicBool,
     /// When a merge last failed to fetch an input.
     fetch_failed_at: Mutex<Option<Instant>>,
     /// Held during a step of a merge.
@@ -98,6 +100,7 @@ impl Store {
             saved: Mutex::default(),
             is_overflowing: false.into(),
             merges_remote_files: false.into(),
+            keeps_snapshots: false.into(),
             fetch_failed_at: Mutex::default(),
             merges: Mutex::default(),
             unmerged_tables: Mutex::default(),
@@ -128,15 +131,17 @@ impl Store {
     }
 
     /// Gives a table's rows a new definition from the commit `lsn` on, without any I/O.
-    pub fn redefine(&self, table: &Table, schema: Schema, history: History, lsn: Lsn) -> Result<Arc<Table>> {
-        Ok(self.register(table.replace(Definition::new(schema, history)?, lsn)))
+    ///
+    /// The older `snapshots` can still open views, until a flush's horizon passes them.
+    pub fn redefine(&self, table: &Table, definition: Definition, lsn: Lsn, snapshots: &[Lsn]) -> Result<Arc<Table>> {
+        Ok(self.register(table.replace(definition, lsn, snapshots)))
     }
 
     /// Returns a second table that begins with the rows of `table`, as `redefine` would show them, without any I/O.
     ///
     /// The two share the files that they have now. `table` must get no commit during the call.
-    pub fn fork(&self, table: &Table, schema: Schema, history: History, lsn: Lsn) -> Result<Arc<Table>> {
-        let fork = Table::new(self.next_table_id.fetch_add(1, SeqCst), Definition::new(schema, history)?, false);
+    pub fn fork(&self, table: &Table, definition: Definition, lsn: Lsn, snapshots: &[Lsn]) -> Result<Arc<Table>> {
+        let fork = Table::new(self.next_table_id.fetch_add(1, SeqCst), definition, false);
         // A flush publishes its runs before it trims the memtable, so the trees must be taken last.
         let recent = table.list_recent(NEWEST, NEWEST);
         let trees = Trees::clone(&table.data.trees.get());
@@ -144,7 +149,10 @@ impl Store {
             return Err(Error::Unstorable("its rows have left the store"));
         }
         let writes = recent.into_iter().map(|(key, version)| ((*key).into(), version.record)).collect();
-        Ok(self.add_copy(fork, &trees, writes, lsn))
+        let fork = self.add_copy(fork, &trees, writes, lsn);
+        fork.raise_min_lsn(lsn);
+        fork.inherit_snapshots(table, lsn, snapshots);
+        Ok(fork)
     }
 
     /// Fills an empty table with trees and recent records that have no commit after `copied_lsn`, and registers it.

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 
 use super::before_images::Replaced;
-use super::definition::Origin;
+use super::definition::{Definition, Origin};
 use super::entry_buffer::EntryBuffer;
 use super::index_check::IndexCheck;
 use super::load::Filler;
@@ -175,7 +175,12 @@ impl Process {
         (self.model.lsn, self.filler, self.snapshots) = (self.model.lsn + 1, None, Vec::new());
         self.model.numbers += usize::from(!drops);
         self.model.rows.values_mut().for_each(|row| *row = [&row[usize::from(drops)..], &[7]].concat());
-        self.table = self.store.redefine(&self.table, make_schema(self.model.numbers), history, Lsn(self.model.lsn))?;
+        self.table = self.store.redefine(
+            &self.table,
+            Definition::new(make_schema(self.model.numbers), history)?,
+            Lsn(self.model.lsn),
+            &[],
+        )?;
         Ok(())
     }
 

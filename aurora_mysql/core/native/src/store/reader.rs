@@ -108,7 +108,7 @@ impl Store {
             let reader =
                 Reader { definition, recent, wanted, number, rows, index, scratch, entries, lookups, tombstones };
             let result = read(&reader);
-            if reader.tombstones.get() > MAX_TOMBSTONES {
+            if reader.tombstones.get() > MAX_TOMBSTONES && !self.keeps_snapshots.load(SeqCst) {
                 self.drop_old_versions(table, lsn);
             }
             let (result, pages) = (result?, page_waits::PAGES_READ.get() - earlier_pages);

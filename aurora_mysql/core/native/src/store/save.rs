@@ -229,6 +229,25 @@ impl Store {
         Ok(OpenedManifest { volume, position, tables, cached, files: kept })
     }
 
+    /// Writes the manifest of an export again, with the files that `replace` returns. Returns the new manifest's files.
+    pub(super) fn replace_files(
+        &self,
+        root: StoredFiles,
+        mut replace: impl FnMut(Descriptor) -> Result<Descriptor>,
+    ) -> Result<Vec<Arc<File>>> {
+        let open = |it: StoredFile| File::open(it.descriptor, Extents::new(self.file.clone()), true);
+        let run = Run::new(root.into_iter().map(open).collect::<Result<_>>()?, Effect::default());
+        let found = Tree { runs: vec![run], filter_kind: FilterKind::WholeKey }.get(&[], NEWEST)?;
+        let mut manifest: Manifest = decode(found.as_ref().map_or(&[], |found| found.get_value()))?;
+        let runs = manifest.tables.iter_mut().flat_map(|table| &mut table.runs);
+        for file in runs.flat_map(|(_, _, files)| files).chain(&mut manifest.recent) {
+            file.descriptor = replace(file.descriptor.clone())?;
+        }
+        let mut writer = RunWriter::for_manifest(self.file.clone());
+        writer.push(&[], OLDEST, Some(&encode(&manifest)), false)?;
+        writer.take_files()
+    }
+
     /// Opens a saved table. `finish_load` must say which snapshots may read it.
     pub fn open_table(&self, saved: &SavedTable, schema: Schema) -> Result<Arc<Table>> {
         let (start, end) = (saved.id.to_be_bytes(), (saved.id + 1).to_be_bytes());

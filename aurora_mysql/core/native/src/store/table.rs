@@ -62,13 +62,13 @@ impl Table {
         Self { data, unbuilt, definition, is_replaced: false.into(), estimates: EstimateCache::default() }
     }
 
-    /// Returns the next definition of the same rows, which snapshots from `lsn` on may read.
-    pub(super) fn replace(&self, definition: Definition, lsn: Lsn) -> Self {
+    /// Returns the next definition of the same rows. Snapshots from `lsn` on may search it, and `snapshots` may scan it.
+    pub(super) fn replace(&self, definition: Definition, lsn: Lsn, snapshots: &[Lsn]) -> Self {
         self.is_replaced.store(true, SeqCst);
         let memtable = &mut *self.data.memtable.write().unwrap();
         memtable.set_shapes(definition.history.list_index_ids());
         memtable.value_stats.merge(&definition.history.value_stats);
-        memtable.retire(lsn, &self.data.trees);
+        memtable.retire_for(snapshots, lsn, &self.data.trees);
         Self::over(self.data.clone(), definition)
     }
 

@@ -2,6 +2,7 @@
 //!
 //! A view holds the table's horizon back, as a transaction's snapshot does. Unlike that snapshot, it is never declined
 //! later. Before the table gives up the versions that a view needs, it *retires* a copy of its state, which shares the files.
+//! A new definition does the same for the transactions' snapshots, so that those can still open views.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -23,6 +24,8 @@ use crate::values::inline_key::InlineKey;
 /// What a table had for the views at some LSNs. The memtable's other versions are left out.
 struct Retired {
     lsns: Range<Lsn>,
+    /// The snapshots that may open further views.
+    snapshots: Vec<Lsn>,
     rows: BTreeMap<InlineKey, Vec<Version>>,
     trees: Trees,
 }
@@ -32,6 +35,42 @@ pub struct OpenViews {
     /// The number of views at each LSN.
     counts: BTreeMap<Lsn, usize>,
     retired: Vec<Arc<Retired>>,
+    /// No snapshot is older.
+    horizon_lsn: Lsn,
+}
+
+impl OpenViews {
+    /// Removes the states that neither a view nor a snapshot needs. The caller frees them outside the lock.
+    fn take_unused(&mut self) -> Vec<Arc<Retired>> {
+        let Self { counts, retired, horizon_lsn } = self;
+        let is_used = |it: &Retired| {
+            counts.range(it.lsns.clone()).next().is_some() || it.snapshots.iter().any(|lsn| lsn >= horizon_lsn)
+        };
+        retired.extract_if(.., |it| !is_used(it)).collect()
+    }
+}
+
+impl Table {
+    /// Frees the retired states of the snapshots before `horizon_lsn`, which have ended.
+    pub(super) fn release_snapshots(&self, horizon_lsn: Lsn) {
+        if !self.data.memtable.read().unwrap().views.retired.is_empty() {
+            let mut memtable = self.data.memtable.write().unwrap();
+            memtable.views.horizon_lsn = memtable.views.horizon_lsn.max(horizon_lsn);
+            let unused = memtable.views.take_unused();
+            drop(memtable);
+            drop(unused);
+        }
+    }
+
+    /// Lets the `snapshots` before `lsn` read in this fork what they read in its source.
+    pub(super) fn inherit_snapshots(&self, source: &Table, lsn: Lsn, snapshots: &[Lsn]) {
+        let memtable = source.data.memtable.read().unwrap();
+        let earlier = memtable.views.retired.iter().filter(|it| !it.snapshots.is_empty()).cloned();
+        let present = memtable.copy_state(memtable.min_lsn..lsn, snapshots, None, &source.data.trees);
+        let retired = earlier.chain(present).collect();
+        drop(memtable);
+        self.data.memtable.write().unwrap().views.retired = retired;
+    }
 }
 
 impl Memtable {
@@ -43,16 +82,34 @@ impl Memtable {
 
     /// Raises `min_lsn`, and keeps the present state for the views that are older.
     pub fn retire(&mut self, until_lsn: Lsn, trees: &CurrentTrees) {
+        self.retire_for(&[], until_lsn, trees);
+    }
+
+    /// Like `retire`, but also keeps the state for the older ones of `snapshots`.
+    pub fn retire_for(&mut self, snapshots: &[Lsn], until_lsn: Lsn, trees: &CurrentTrees) {
         let lsns = self.min_lsn..until_lsn.max(self.min_lsn);
-        if let Some((&last_lsn, _)) = self.views.counts.range(lsns.clone()).next_back() {
-            let copy = |(key, versions): (&InlineKey, &Vec<Version>)| {
-                let seen = &versions[..versions.partition_point(|it| it.lsn <= last_lsn)];
-                (!seen.is_empty()).then(|| (key.clone(), seen.to_vec()))
-            };
-            let (rows, trees) = (self.rows.iter().filter_map(copy).collect(), Trees::clone(&trees.get()));
-            self.views.retired.push(Arc::new(Retired { lsns: lsns.clone(), rows, trees }));
-        }
+        let view_lsn = self.views.counts.range(lsns.clone()).next_back().map(|(&lsn, _)| lsn);
+        let retired = self.copy_state(lsns.clone(), snapshots, view_lsn, trees);
+        self.views.retired.extend(retired);
         self.min_lsn = lsns.end;
+    }
+
+    /// Returns the state for those of `snapshots` that lie in `lsns`, and for the views up to `view_lsn`, if there are any.
+    fn copy_state(
+        &self,
+        lsns: Range<Lsn>,
+        snapshots: &[Lsn],
+        view_lsn: Option<Lsn>,
+        trees: &CurrentTrees,
+    ) -> Option<Arc<Retired>> {
+        let snapshots = Vec::from_iter(snapshots.iter().copied().filter(|lsn| lsns.contains(lsn)));
+        let last_lsn = snapshots.iter().copied().chain(view_lsn).max()?;
+        let copy = |(key, versions): (&InlineKey, &Vec<Version>)| {
+            let seen = &versions[..versions.partition_point(|it| it.lsn <= last_lsn)];
+            (!seen.is_empty()).then(|| (key.clone(), seen.to_vec()))
+        };
+        let (rows, trees) = (self.rows.iter().filter_map(copy).collect(), Trees::clone(&trees.get()));
+        Some(Arc::new(Retired { lsns, snapshots, rows, trees }))
     }
 }
 
@@ -75,7 +132,8 @@ impl View {
     /// Returns `None` if the table can't serve that LSN. The caller's horizon must not have passed it.
     pub fn open(table: &Arc<Table>, lsn: Lsn) -> Option<Self> {
         let memtable = &mut *table.data.memtable.write().unwrap();
-        (lsn >= memtable.min_lsn && table.is_current() && !table.data.is_loading.load(SeqCst)).then(|| {
+        let has_rows = lsn >= memtable.min_lsn || memtable.views.retired.iter().any(|it| it.snapshots.contains(&lsn));
+        (has_rows && table.is_current() && !table.data.is_loading.load(SeqCst)).then(|| {
             *memtable.views.counts.entry(lsn).or_default() += 1;
             Self { table: table.clone(), lsn, is_closed: false.into() }
         })
@@ -183,13 +241,13 @@ impl View {
         if self.is_closed.swap(true, SeqCst) {
             return;
         }
-        let OpenViews { counts, retired } = &mut memtable.views;
-        let Entry::Occupied(mut count) = counts.entry(self.lsn) else { unreachable!("an open view is counted") };
+        let entry = memtable.views.counts.entry(self.lsn);
+        let Entry::Occupied(mut count) = entry else { unreachable!("an open view is counted") };
         *count.get_mut() -= 1;
         if *count.get() == 0 {
             count.remove();
         }
-        let unused: Vec<_> = retired.extract_if(.., |it| counts.range(it.lsns.clone()).next().is_none()).collect();
+        let unused = memtable.views.take_unused();
         // Commits need not wait while the files are freed.
         drop(memtable);
         drop(unused);

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 use super::before_images::Replaced;
 use super::column_scan::ColumnScan;
-use super::definition::Origin;
+use super::definition::{Definition, Origin};
 use super::entry_buffer::EntryBuffer;
 use super::index_check::IndexCheck;
 use super::load::Filler;
@@ -52,6 +53,8 @@ struct World {
     lsn: Lsn,
     rows: Rows,
     views: Vec<(Arc<View>, Rows)>,
+    /// Those of transactions, which open a view only when they read.
+    snapshots: Vec<(Lsn, Rows)>,
 }
 
 impl World {
@@ -64,7 +67,7 @@ impl World {
         let store = Self::open_store(&disk)?;
         let table = store.create_table(make_schema(true))?;
         table.finish_load(Lsn(0));
-        Ok(Self { disk, store, table, lsn: Lsn(0), rows: Rows::new(), views: Vec::new() })
+        Ok(Self { disk, store, table, lsn: Lsn(0), rows: Rows::new(), views: Vec::new(), snapshots: Vec::new() })
     }
 
     fn has_index(&self) -> bool {
@@ -90,9 +93,16 @@ impl World {
         Ok(records)
     }
 
-    /// No transaction has a snapshot, so only the views hold the horizon back.
+    fn list_snapshots(&self) -> Vec<Lsn> {
+        self.snapshots.iter().map(|(lsn, _)| *lsn).collect()
+    }
+
+    fn find_horizon(&self) -> Lsn {
+        self.snapshots.first().map_or(self.lsn, |(lsn, _)| *lsn)
+    }
+
     fn commit(&mut self, random: &mut Random) -> Result<()> {
-        let (horizon_lsn, keys) = (self.lsn, [KEYS, 5][random.below(2)]);
+        let (horizon_lsn, keys) = (self.find_horizon(), [KEYS, 5][random.below(2)]);
         let mut make_change = || {
             let length = LENGTHS[random.below(LENGTHS.len())];
             // The longest texts are rare, because they take most of the test's time.
@@ -116,7 +126,7 @@ impl World {
     fn change(&mut self, random: &mut Random) -> Result<()> {
         match random.below(6) {
             0..3 => self.commit(random),
-            3 | 4 => self.store.flush(self.lsn, random.below(2) == 0).map(drop),
+            3 | 4 => self.store.flush(self.find_horizon(), random.below(2) == 0).map(drop),
             _ => (0..random.below(40)).try_for_each(|_| self.store.merge(Duration::ZERO).map(drop)),
         }
     }
@@ -126,13 +136,15 @@ impl World {
         let added = Vec::from_iter((!self.has_index()).then_some(Origin::Added(())));
         let history = self.table.describe().evolve(vec![Origin::Kept(0), Origin::Kept(1)], added)?;
         self.lsn.0 += 1;
-        self.table = self.store.redefine(&self.table, make_schema(!self.has_index()), history, self.lsn)?;
+        let definition = Definition::new(make_schema(!self.has_index()), history)?;
+        self.table = self.store.redefine(&self.table, definition, self.lsn, &self.list_snapshots())?;
         Ok(())
     }
 
     /// Continues with a fork, which then loses the table that it came from.
     fn fork(&mut self) -> Result<()> {
-        let fork = self.store.fork(&self.table, make_schema(self.has_index()), self.table.describe(), self.lsn)?;
+        let definition = Definition::new(make_schema(self.has_index()), self.table.describe())?;
+        let fork = self.store.fork(&self.table, definition, self.lsn, &self.list_snapshots())?;
         fork.finish_load(self.lsn);
         std::mem::replace(&mut self.table, fork).mark_dropped();
         Ok(())
@@ -147,6 +159,7 @@ impl World {
     }
 
     fn reload(&mut self, random: &mut Random) -> Result<()> {
+        self.snapshots.clear();
         self.table.mark_dropped();
         self.table = self.store.create_table(make_schema(self.has_index()))?;
         let mut filler = Filler::for_load(self.store.clone(), self.table.clone(), std::env::temp_dir());
@@ -162,6 +175,7 @@ impl World {
     /// Continues with the saved state in a new store. The views keep the old one.
     fn restart(&mut self) -> Result<()> {
         assert!(self.store.save("", &[(self.table.clone(), Vec::new())], false)?);
+        self.snapshots.clear();
         self.disk = Simulated::new(self.disk.recover(|| false), usize::MAX);
         self.store = Self::open_store(&self.disk)?;
         self.table = self.store.open_table(&self.store.read_saved()?.1[0], make_schema(self.has_index()))?;
@@ -219,7 +233,14 @@ impl World {
     }
 
     fn step(&mut self, random: &mut Random) -> Result<()> {
-        match random.below(40) {
+        self.store.keeps_snapshots.store(!self.snapshots.is_empty(), SeqCst);
+        match random.below(47) {
+            40..42 => self.snapshots.push((self.lsn, self.rows.clone())),
+            42 => drop(self.snapshots.drain(..random.below(self.snapshots.len() + 1))),
+            43.. if !self.snapshots.is_empty() => {
+                let (lsn, rows) = self.snapshots[random.below(self.snapshots.len())].clone();
+                self.check((View::open(&self.table, lsn).unwrap().into(), rows), random)?;
+            }
             0..18 => self.change(random)?,
             18..22 => self.views.push((View::open(&self.table, self.lsn).unwrap().into(), self.rows.clone())),
             22..24 => drop(self.views.drain(..random.below(self.views.len() + 1))),
@@ -288,7 +309,8 @@ fn the_values_of_an_added_column_count_toward_a_batch() {
     world.store.apply(&world.table, writes, Replaced::new(), Lsn(1), Lsn(0));
     let columns = vec![Origin::Kept(0), Origin::Added(encode_values(&[Value::Text(&[b'b'; 5000])]))];
     let history = world.table.describe().evolve(columns, Vec::new()).unwrap();
-    let table = world.store.redefine(&world.table, make_schema(false), history, Lsn(2)).unwrap();
+    let table =
+        world.store.redefine(&world.table, Definition::new(make_schema(false), history).unwrap(), Lsn(2), &[]).unwrap();
     let everything = vec![KeyRange::Between(Vec::new(), vec![key::END])];
     let mut scan = ColumnScan::new(View::open(&table, Lsn(2)).unwrap().into(), 0, everything).unwrap();
     assert_eq!(scan.take_part().unwrap().read_rows().unwrap().len(), 2);
@@ -308,5 +330,13 @@ fn no_before_image_stands_for_a_row_that_lost_its_long_column() {
     assert_eq!(count_images(&world.table), 1);
     let columns = vec![Origin::Kept(0), Origin::Added(encode_values(&[Value::Text(b"b")]))];
     let history = world.table.describe().evolve(columns, Vec::new()).unwrap();
-    assert_eq!(count_images(&world.store.redefine(&world.table, make_schema(false), history, Lsn(2)).unwrap()), 0);
+    assert_eq!(
+        count_images(
+            &world
+                .store
+                .redefine(&world.table, Definition::new(make_schema(false), history).unwrap(), Lsn(2), &[])
+                .unwrap()
+        ),
+        0
+    );
 }

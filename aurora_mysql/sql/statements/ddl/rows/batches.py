@@ -18,7 +18,7 @@ from aurora_mysql.engine.columnstore.arrow_slots import register_table
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout, arrow_array, arrow_type
 from aurora_mysql.engine.rows.duckdb_values import fetch_all
 from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_cursor
-from aurora_mysql.engine.transaction.run_reads import read_committed_rows
+from aurora_mysql.engine.transaction.run_reads import query_committed
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import KeyValues, Row
@@ -57,8 +57,8 @@ async def read_tables[T](
     """Run `work`, whose queries of `tables` by their physical names see all visible commits."""
     await run.engine.apply_queue.wait(run.engine.visible_lsn, ())
     with begin_reading(run) as tx:
-        tx.requires_columnar_copy = requires_copy
-        return await read_committed_rows(tx, work, tables)
+        tx.forced_columnar_copy = requires_copy or None
+        return await query_committed(tx, work, tables)
 
 
 async def query(run: DdlRun, table: Table, sql: str) -> list[Row]:

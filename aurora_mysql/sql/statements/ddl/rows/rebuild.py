@@ -244,7 +244,7 @@ class Rebuild(Validation):
                 refuse_duplicates(cursor, self._new, [key], f"(FROM {stored} UNION ALL FROM {added})", added)
 
         with batches.begin_reading(self._run) as tx:
-            scans_runs = bool(await select_for_runs(tx, [self._get_storage()]))
+            scans_runs = bool((await select_for_runs(tx, [self._get_storage()])).tables)
         self._were_keys_free = await super()._prove_unique(key, batch, are_stored=False)
         if scans_runs and not self._were_keys_free:
             await self._query_rows(check)

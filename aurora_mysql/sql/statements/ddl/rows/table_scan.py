@@ -18,9 +18,10 @@ from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.rows.arrow_rows import arrow_type
 from aurora_mysql.engine.rowstore.layout import select_column
 from aurora_mysql.engine.rowstore.run_source import RunSource
+from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.engine.rowstore.value_sizes import measure_long_strings
 from aurora_mysql.engine.transaction.arrow_results import rebuild_duckdb_error
-from aurora_mysql.engine.transaction.run_reads import open_selected, read_on_worker, select_for_runs
+from aurora_mysql.engine.transaction.run_reads import open_runs, read_on_worker
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.write_input import create_spool
 from aurora_mysql.errors import ER, MySQLError
@@ -84,7 +85,7 @@ def _get_raw_type(kind: pa.DataType) -> pa.DataType:
     return pa.binary() if kind in (pa.string(), pa.binary()) else pa.binary(kind.byte_width)
 
 
-class CopyScan:
+class ColumnarScan:
     """Reads a table's columnar copy in batches, as it was at `lsn`."""
 
     def __init__(self, run: DdlRun, table: Table, snapshot: Snapshot, row_bytes: int, *, is_ordered: bool) -> None:
@@ -145,19 +146,18 @@ class CopyScan:
 
 
 @asynccontextmanager
-async def open_scan(run: DdlRun, table: Table, *, is_ordered: bool) -> AsyncIterator[RunScan | CopyScan]:
+async def open_scan(run: DdlRun, table: Table, *, is_ordered: bool) -> AsyncIterator[RunScan | ColumnarScan]:
     """Yield a scan that sees all visible commits, in key order if `is_ordered`."""
     with batches.begin_reading(run) as tx, ExitStack() as stack:
-        selected, lsn = await select_for_runs(tx, [table]), run.engine.visible_lsn
-        if (source := open_selected(tx, selected, lsn, stack).get(table.id)) is not None:
-            yield RunScan(tx, source, lsn)
+        if (source := (await open_runs(tx, [table], NEWEST, stack)).get(table.id)) is not None:
+            yield RunScan(tx, source, source.lsn)
             return
-    async with _open_copy_scan(run, table, is_ordered=is_ordered) as scan:
-        yield scan
+        async with _open_columnar_scan(run, table, is_ordered=is_ordered) as scan:
+            yield scan
 
 
 @asynccontextmanager
-async def _open_copy_scan(run: DdlRun, table: Table, *, is_ordered: bool) -> AsyncIterator[CopyScan]:
+async def _open_columnar_scan(run: DdlRun, table: Table, *, is_ordered: bool) -> AsyncIterator[ColumnarScan]:
     engine, options = run.engine, run.engine.options
     await engine.apply_queue.wait(engine.visible_lsn)
     row_bytes, total_bytes = await _measure_strings(run, table)
@@ -170,7 +170,7 @@ async def _open_copy_scan(run: DdlRun, table: Table, *, is_ordered: bool) -> Asy
         await engine.apply_queue.wait(engine.visible_lsn)
         begin = partial(open_snapshot, engine.column_store, ZERO_LSN, (), engine.catalog)
         snapshot = await create_on_thread(engine.executor, begin, partial(end_snapshot, engine.column_store))
-        scan = CopyScan(run, table, snapshot, row_bytes, is_ordered=is_ordered)
+        scan = ColumnarScan(run, table, snapshot, row_bytes, is_ordered=is_ordered)
         try:
             yield scan
         finally:

@@ -107,13 +107,13 @@ class ExplainPlan(ReadOnlyPlan):
             tree = [self.title] if self.title else []
             tree += await self._describe_tree(ctx, tx, params, uses_duckdb=reason is not None)
             return [(format_json_tree(tree, self.sql, self.query_type) if is_json_tree else "\n".join(tree) + "\n",)]
-        lines = [await self._row(step, tx) for step in self._list_steps(reason)]
+        lines = [await self._row(step, tx) for step in self._list_steps(reason, tx)]
         if self.form == "TRADITIONAL":
             return lines
         plan = "" if self.query is None or reason is None else await self._duckdb_plan(self.query[0], ctx, tx, params)
         return [(json_document(lines, plan, self._names()),)]
 
-    def _list_steps(self, reason: DuckDbReason | None) -> list[Step]:
+    def _list_steps(self, reason: DuckDbReason | None, tx: Transaction) -> list[Step]:
         steps = []
         if self.query is not None:
             # Tools such as Percona's check the index before the searches that make the row store load the table.
@@ -121,6 +121,9 @@ class ExplainPlan(ReadOnlyPlan):
             _, query, trace = self.query
             steps = StepLister(trace.planner, trace.context, uses_indexes=uses_indexes).list_steps(query)
             steps[0].extras += [] if reason is None else [f"Using DuckDB ({reason})"]
+            for step in steps if reason is not None else ():
+                if step.table is not None and (absence := tx.engine.columnar_copies.explain_absence(step.table)):
+                    step.extras += [f"No columnar copy ({absence})"]
         if self.mark_write is not None:
             self.mark_write(steps)
         return steps
@@ -161,6 +164,9 @@ class ExplainPlan(ReadOnlyPlan):
     async def _estimate_rows(self, step: Step, table: Table, tx: Transaction) -> int:
         """Estimate the rows of a step from DuckDB's statistics, because no probe has counted them."""
         name = table.physical_name
+        if tx.engine.columnar_copies.lacks(table):  # counting would scan the runs
+            rows = tx.engine.column_store.uncopied.get(table.storage_name, 0)
+            return rows if step.access in (None, "ALL", "index") or not rows else max(1, rows // 3)
         result = await run_query(tx, f"SELECT count(*) FROM {name}", tables=[table], latest=True)
         rows = int(result.rows[0][0])
         if step.access in (None, "ALL", "index") or not rows:

@@ -1,0 +1,253 @@
+"""Test checkpoints that consist only of runs, and all that reads them."""
+
+import asyncio
+import random
+from dataclasses import replace
+
+import pytest
+
+from aurora_mysql.backup.export import export_snapshot, open_export
+from aurora_mysql.encryption.root_key import RootKey
+from aurora_mysql.engine.rowstore.exporter import Exporter
+from aurora_mysql.engine.rowstore.store_file import FILE_NAME as ROW_STORE
+from aurora_mysql.engine.transaction import table_loads
+from aurora_mysql.errors import DamagedFileError, MySQLError, StorageError
+from aurora_mysql.storage.checkpoints.store import CheckpointStore
+from aurora_mysql.storage.chunks.reencoding import reencode
+from aurora_mysql.storage.chunks.store import to_object_key
+from aurora_mysql.util.formats import Format
+from replicas.bootstrap import FILE_NAME as DUCKDB_FILE
+from tests.support.engine_world import until
+from tests.support.exhaustive import mark_variants
+from tests.support.run_world import Client, manual_reviews, with_run_world  # noqa: F401
+from tests.support.sharing_world import make_text, small_limits  # noqa: F401
+
+ALL_ROWS = "SELECT * FROM t ORDER BY id"
+INDEXES = {"a": "KEY a (s(9))", "b": "UNIQUE b (s(8))", "c": "KEY c (k, id)"}
+ROWS = [(number, number % 7, make_text(number)) for number in range(300)]
+
+
+def delete_chunks(world, names):
+    for name in names:
+        for path in world.path.glob(f"volume/*/{to_object_key(name)}"):
+            path.unlink()
+
+
+def test_a_new_instance_gets_all_tables_the_catalog_and_the_counters(tmp_path, run_checkpoints):
+    async def work(world):
+        writer = await world.add_writer()
+        await writer.run("CREATE TABLE heap (a INT)", "INSERT INTO heap VALUES (1), (1)", "CREATE TABLE none (a INT)")
+        await writer.run("CREATE TABLE c (id INT AUTO_INCREMENT PRIMARY KEY)", "INSERT INTO c VALUES (41)")
+        await writer.run("DELETE FROM c")
+        await writer.checkpointer.take()
+        checkpoint = writer.checkpoints.all()[0]
+        assert checkpoint.has_only_runs and checkpoint.proved and checkpoint.size_bytes < 10_000
+        assert Format.RUN_CHECKPOINTS in checkpoint.formats
+        await writer.run("CREATE TABLE later (a INT)", "INSERT INTO later VALUES (5)", "ALTER TABLE later ADD b INT")
+        reader = await world.add("reader")
+        assert await reader.scan(ALL_ROWS) == ROWS and not reader.has_copy()
+        assert await reader.fetch("SELECT * FROM heap") == [(1,), (1,)]
+        assert await reader.fetch("SELECT * FROM none") == []
+        assert await reader.fetch("SELECT * FROM later") == [(5, None)]
+        assert reader.engine.auto_increment.peek(reader.get_table("c")) == 42 and reader.loads == []
+        assert await world.restore() == ROWS and [row[:2] for row in await world.restore("later")] == [(5, None)]
+        for path in tmp_path.rglob("*"):
+            assert not path.is_file() or b"secret" not in path.read_bytes(), path
+
+    with_run_world(tmp_path, run_checkpoints, work, RootKey.generate())
+
+
+def test_a_cluster_converts_only_after_both_forms_are_compared(tmp_path, run_checkpoints, caplog):
+    async def work(world):
+        writer = await world.add("writer", run_checkpoints - {Format.RUN_CHECKPOINTS})
+        await writer.run("CREATE TABLE t (id INT PRIMARY KEY, k INT, s TEXT, KEY (k))", "CREATE TABLE heap (a INT)")
+        await writer.insert(0, 300)
+        await writer.run("INSERT INTO heap VALUES (1), (2)")
+        await writer.checkpointer.take()
+        writer.checkpoints = world.open_store()
+        writer.options = replace(writer.options, formats=writer.checkpoints.formats)
+        await writer.restart()
+        await writer.engine.apply_queue.wait(writer.engine.visible_lsn)
+        wrong = f"UPDATE vol.main.{writer.get_table('heap').storage_name} SET a = a {{}} 10 WHERE a % 10 = 2"
+        await writer.engine.apply_queue.run(lambda: writer.engine.column_store.root.execute(wrong.format("+")))
+        await writer.engine.copy_keeper.review()
+        await writer.run("UPDATE t SET k = 1 WHERE id = 1", "CREATE DATABASE e")
+        await writer.checkpointer.take()
+        assert "the columnar copy and the runs of 'd.heap' differ" in caplog.text
+        assert not writer.checkpoints.has_run_checkpoint() and not writer.engine.columnar_copies.may_drop
+
+        await writer.engine.apply_queue.run(lambda: writer.engine.column_store.root.execute(wrong.format("-")))
+        await writer.restart()
+        await writer.engine.copy_keeper.review()
+        await writer.run("DROP DATABASE e")
+        await writer.checkpointer.take()
+        newest, old, *_ = writer.checkpoints.all()
+        assert newest.has_only_runs and not old.has_only_runs
+        assert await world.restore(checkpoint=old) == await world.restore(checkpoint=newest) == ROWS
+        with writer.checkpoints.pin(lambda _: old), pytest.raises(StorageError, match="have become runs"):
+            writer.checkpoints.publish(replace(old, lsn=newest.lsn + 1))
+
+    with_run_world(tmp_path, run_checkpoints, work)
+
+
+def test_a_checkpoint_that_lacks_a_table_is_not_published(tmp_path, run_checkpoints, monkeypatch):
+    async def work(world):
+        writer = await world.add_writer()
+        await writer.run("CREATE TABLE u (a INT)")
+        await writer.drop_copy("u")
+        writer.warm_up._task.cancel()
+        writer.get_stored("u").unload()
+        monkeypatch.setattr(Exporter, "list_missing", lambda _: [])
+        monkeypatch.setattr(Exporter, "is_ready", lambda *_: True)
+        with pytest.raises(DamagedFileError, match="its runs lack the table"):
+            await writer.checkpointer.take()
+        assert len(writer.checkpoints.all()) == 1
+
+    with_run_world(tmp_path, run_checkpoints, work)
+
+
+def test_a_lost_row_store_comes_from_an_older_checkpoint_or_gives_an_error(tmp_path, run_checkpoints, monkeypatch):
+    async def work(world):
+        writer = await world.add_writer()
+        await writer.drop_copy()
+        await writer.run("UPDATE t SET k = -1 WHERE id = 0")
+        await writer.checkpointer.take()
+        newest, older = writer.checkpoints.all()
+        delete_chunks(world, set(newest.run_chunks).difference(older.run_chunks))
+        writer.file.on_failure(writer.file.store, OSError("the disk has failed"))
+        assert await writer.fetch(ALL_ROWS) == [(0, -1, make_text(0)), *ROWS[1:]]
+
+        await until(lambda: not writer.list_remote())
+        delete_chunks(world, older.run_chunks)
+        monkeypatch.setattr(table_loads, "MAX_ABSENT_S", 0.2)
+        writer.file.on_failure(writer.file.store, OSError("the disk has failed"))
+        for sql in (ALL_ROWS, "SELECT k FROM t WHERE id = 1", "INSERT INTO t VALUES (1, 1, '')", "DELETE FROM t"):
+            with pytest.raises(MySQLError, match="no checkpoint can be opened"):
+                await writer.fetch(sql)
+
+    with_run_world(tmp_path, run_checkpoints, work)
+
+
+def test_a_snapshot_keeps_its_runs_in_an_export_and_under_another_key(tmp_path, run_checkpoints):
+    async def work(world):
+        writer = await world.add_writer()
+        store, checkpoint = writer.checkpoints, writer.checkpoints.all()[0]
+        export_snapshot(store.chunks, checkpoint, None, tmp_path / "export", lambda _: None)
+        exported, chunks = open_export(tmp_path / "export")
+        other = CheckpointStore(tmp_path / "other" / "volume", "other", root=RootKey.generate(), is_local=True)
+        copy = reencode(exported, chunks, other.chunks, lambda _: None)
+        assert copy.has_only_runs and set(copy.all_chunks).isdisjoint(checkpoint.all_chunks)
+        assert await world.restore(checkpoint=copy, store=other) == ROWS
+        # The source has no key, so its secret is public.
+        store.chunks.copy_runs(other.chunks, copy.run_chunks)
+        with pytest.raises(DamagedFileError):
+            await world.restore(checkpoint=replace(checkpoint, runs=copy.runs))
+
+    with_run_world(tmp_path, run_checkpoints, work)
+
+
+class Model:
+    """Runs random statements on the writer, and keeps the rows that they must leave."""
+
+    def __init__(self, world, writer, seed):
+        self.world, self.writer, self.chance = world, writer, random.Random(seed)
+        self.columns, self.indexes, self.names = ["id", "k", "s"], set(), iter(range(10**6))
+        self.rows = {}
+        #: Each open transaction with the rows that it sees.
+        self.views = []
+
+    def list_rows(self, rows=None):
+        rows = self.rows if rows is None else rows
+        return [tuple(row.get(name, 7) for name in self.columns) for _, row in sorted(rows.items())]
+
+    async def write(self):
+        chance, first = self.chance, self.chance.randrange(3000)
+        ids = range(first, first + chance.choice([1, 1, 5, 40, 2500]))
+        match chance.randrange(4):
+            case 0 | 1:
+                new = {one: {"id": one, "k": chance.randrange(9), "s": f"{one}-{chance.choice('aÄß')}"} for one in ids}
+                values = ", ".join("({id}, {k}, '{s}')".format(**row) for row in new.values())
+                await self.writer.run(f"REPLACE INTO t (id, k, s) VALUES {values}")
+                self.rows |= new
+            case 2:
+                name = chance.choice([one for one in self.columns if one not in ("id", "s")])
+                await self.writer.run(f"UPDATE t SET {name} = {name} + 1 WHERE id BETWEEN {ids[0]} AND {ids[-1]}")
+                self.rows |= {one: row | {name: row.get(name, 7) + 1} for one in ids if (row := self.rows.get(one))}
+            case 3:
+                await self.writer.run(f"DELETE FROM t WHERE id BETWEEN {ids[0]} AND {ids[-1]}")
+                self.rows = {one: row for one, row in self.rows.items() if one not in ids}
+
+    async def alter(self):
+        await self.end_views()
+        match self.chance.randrange(5):
+            case 0:
+                self.columns.append(f"c{next(self.names)}")
+                await self.writer.run(f"ALTER TABLE t ADD {self.columns[-1]} INT DEFAULT 7")
+            case 1 if len(self.columns) > 3:
+                await self.writer.run(f"ALTER TABLE t DROP {self.columns.pop(3)}")
+            case 2:
+                await self.writer.run("ALTER TABLE t FORCE")
+            case _:
+                name, index = self.chance.choice(list(INDEXES.items()))
+                await self.writer.run(f"ALTER TABLE t {f'DROP KEY {name}' if name in self.indexes else f'ADD {index}'}")
+                self.indexes ^= {name}
+
+    async def change_copy(self):
+        if self.writer.has_copy():
+            if not self.writer.engine.columnar_copies.changing:
+                await self.writer.drop_copy()
+            return
+        building = asyncio.create_task(self.writer.build_copy())
+        while not building.done():
+            await self.write()
+        await building
+
+    async def begin_view(self):
+        client = Client(self.writer)
+        for sql in ("SET aurora_memory_plans = OFF", "START TRANSACTION WITH CONSISTENT SNAPSHOT"):
+            await client.fetch(sql)
+        self.views.append((client, dict(self.rows)))
+
+    async def end_views(self):
+        for client, rows in self.views:
+            assert await client.fetch(ALL_ROWS) == self.list_rows(rows)
+            await client.fetch("COMMIT")
+        self.views.clear()
+
+    async def restart(self):
+        await self.end_views()
+        if self.chance.random() < 0.5:
+            await self.writer.engine.checkpoint_for_shutdown()
+        await self.writer.restart(*self.chance.choice([(), (), (ROW_STORE,), (DUCKDB_FILE,), (ROW_STORE, DUCKDB_FILE)]))
+
+    async def check(self):
+        assert await self.writer.scan(ALL_ROWS) == self.list_rows()
+        expected = [(row["id"],) for _, row in sorted(self.rows.items()) if row["s"][-1] in "aÄ" and row["k"] == 3]
+        for fetch in (self.writer.scan, self.writer.fetch):
+            assert await fetch("SELECT id FROM t WHERE k = 3 AND s LIKE '%a' ORDER BY id") == expected
+        for client, rows in self.views:
+            assert await client.fetch(ALL_ROWS) == self.list_rows(rows)
+
+    async def step(self):
+        steps = {self.write: 10, self.alter: 3, self.change_copy: 4, self.begin_view: 2, self.check: 4}
+        steps |= {self.restart: 1, self.writer.checkpointer.take: 0.5, self.writer.flush: 2}
+        steps |= {self.writer.engine.copy_keeper.review: 1}
+        await self.chance.choices(list(steps), list(steps.values()))[0]()
+
+
+@pytest.mark.parametrize("seed", mark_variants(range(20), default=[0]))
+def test_rows_survive_schema_changes_restarts_and_the_loss_of_files(tmp_path, run_checkpoints, seed):
+    async def work(world):
+        writer = await world.add("writer")
+        await writer.run("CREATE TABLE t (id INT PRIMARY KEY, k INT, s VARCHAR(20), KEY (k))")
+        await writer.checkpointer.take()
+        model = Model(world, writer, seed)
+        for _ in range(90):
+            await model.step()
+        await model.check()
+        await model.end_views()
+        assert await writer.fetch("CHECK TABLE t EXTENDED") == [("d.t", "check", "status", "OK")]
+        reader = await world.add("reader")
+        assert await reader.scan(ALL_ROWS) == await world.restore() == model.list_rows()
+
+    with_run_world(tmp_path, run_checkpoints, work)
