@@ -20,6 +20,7 @@ from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rowstore.catch_up import RedoSource
 from aurora_mysql.engine.rowstore.store_file import FILE_NAME as ROW_STORE_NAME
+from aurora_mysql.engine.rowstore.store_file import remove_file
 from aurora_mysql.errors import AuroraError, StorageError, UnappliableError, VolumeFormatError
 from aurora_mysql.redo.archive import unarchive
 from aurora_mysql.redo.header import find_commit_time
@@ -36,7 +37,7 @@ from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 from replicas.checked_file import CheckedFile
 from replicas.checkpointer import IN_PROGRESS_MARKER
 from replicas.history import HISTORY_NAME
-from replicas.rebuild import ReadRedo, RebuildCheck, verify_chunks
+from replicas.rebuild import ReadRedo, RebuildCheck, verify_chunks, verify_runs
 from replicas.replay import ingest_records
 from replicas.unusable import UNUSABLE, UnusableMark, read_mark
 
@@ -220,6 +221,7 @@ def _open_file(directory: Path, source: _Source, store: CheckpointStore, options
             store.check_key(checkpoint)
             if not source.is_lazy:
                 verify_chunks(store, checkpoint.redo)
+                verify_runs(store, checkpoint)
             if checkpoint.chunks and not checkpoint.has_only_runs:
                 _start_from(file, checkpoint, store, is_lazy=source.is_lazy)
         CacheWorker(file, store).start()
@@ -296,7 +298,7 @@ def _discard(directory: Path, *, keeps_row_store: bool) -> None:
         fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)  # fails while another process uses the file
     if not keeps_row_store and path_checks.exists(directory / ROW_STORE_NAME):
         log.warning("the row store's file is discarded: the DuckDB file from which it was loaded is replaced")
-        (directory / ROW_STORE_NAME).unlink(missing_ok=True)
+        remove_file(directory / ROW_STORE_NAME, may_be_last_copy=Format.RUN_CHECKPOINTS.is_known)
     for path in [*directory.glob(FILE_NAME + "*"), directory / IN_PROGRESS_MARKER, directory / HISTORY_NAME]:
         path.unlink(missing_ok=True)
     shutil.rmtree(directory / "spill", ignore_errors=True)

@@ -16,10 +16,12 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 
 import duckdb
+import msgpack
 
 from aurora_mysql.encryption.core_dumps import disable_core_dumps
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.columnstore.connection import open_read_only
+from aurora_mysql.engine.columnstore.database import UNCOPIED_KEY
 from aurora_mysql.errors import AuroraError, CorruptRecordError, DamagedFileError, StorageError
 from aurora_mysql.storage.cache.block_file import INCOMPLETE_MARKER
 from aurora_mysql.storage.cache.fetcher import ChunkFetcher, StoredFile
@@ -55,6 +57,9 @@ def save_file(store: CheckpointStore, path: Path, first_lsn: Lsn, name: str) -> 
         stored_file = StoredFile(ChunkFetcher(store), names, file.size())
         with open_read_only(scratch / path.name, store.root, stored_file) as connection:
             lsn, time_us = read_last_commit(connection)
+            uncopied = connection.execute("SELECT v FROM aurora_meta WHERE k = $1", [UNCOPIED_KEY]).fetchall()
+        if uncopied and msgpack.unpackb(uncopied[0][0]):
+            raise StorageError("it lacks the tables that had no columnar copy, which only the row store beside it has")
         if lsn < first_lsn:
             raise StorageError(f"it ends at LSN {lsn}, before the discarded commits")
         now_us, root_id, formats = time.time_ns() // 1000, store.chunks.codec.root_id, store.formats.read().active

@@ -34,8 +34,7 @@ class RebuildCheck:
         if checkpoint is not None:
             self.store.check_key(checkpoint)
             verify_chunks(self.store, (*checkpoint.chunks, *checkpoint.redo))
-            for name in checkpoint.omit_optional_runs().run_chunks:
-                self.store.chunks.get_packed(name)
+            verify_runs(self.store, checkpoint)
 
     def verify_redo(self, after_lsn: Lsn) -> None:
         next_lsn = after_lsn + 1
@@ -65,3 +64,9 @@ def verify_chunks(store: CheckpointStore, names: Iterable[str]) -> None:
     """Read the chunks. Raises StorageError if one is lost or unavailable."""
     for _ in store.chunks.get_all(names):
         pass
+
+
+def verify_runs(store: CheckpointStore, checkpoint: Checkpoint) -> None:
+    """Read the runs that a checkpoint can't do without. Raises like :func:`verify_chunks`."""
+    for name in checkpoint.omit_optional_runs().run_chunks:
+        store.chunks.get_packed(name)

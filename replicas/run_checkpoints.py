@@ -62,7 +62,7 @@ class RunCheckpoints:
             store.location.bucket.check_owner(store.cluster_id)
         has_loss = store.loss_marker.is_set()
         try:
-            runs = upload_runs(self._shared, export, self._read_redo, state.lsn, pins, has_loss=has_loss)
+            runs = upload_runs(self._shared, export, self._read_redo, state.lsn, pins, is_required=True)
         except FetchError as error:
             raise StorageError(f"the runs can't be read: {error}") from None
         except StoreError as error:

@@ -109,11 +109,19 @@ def are_runs_behind(checkpoint: Checkpoint, lsn: Lsn, commit_time_us: int, index
 
 
 def upload_runs(
-    shared: SharedFiles, export: Export, read_redo: ReadRedo, lsn: Lsn, pins: ExitStack, *, has_loss: bool = False
+    shared: SharedFiles,
+    export: Export,
+    read_redo: ReadRedo,
+    lsn: Lsn,
+    pins: ExitStack,
+    *,
+    has_loss: bool = False,
+    is_required: bool = False,
 ) -> SharedRuns:
     """Store an export with the redo that brings it to `lsn`, and add their pins. This blocks.
 
     The parts of the last checkpoint count as stored, unless the chunk store `has_loss`, or they are few.
+    If the export `is_required`, because it is the only form of the rows, none does.
 
     Raises:
         StorageError, OSError, FetchError, StoreError: the export can't be stored.
@@ -124,9 +132,9 @@ def upload_runs(
     with store.lock("beside_others") as check:
         redo = tuple(store.chunks.put_all(_archive_redo(read_redo, export.next_lsn, lsn)))
         pins.enter_context(store.pin_runs(parts, redo))
-        trusted = () if has_loss or len(parts) < _MIN_TRUSTED_PARTS else store.list_newest_run_chunks()
+        trusted = () if has_loss or is_required or len(parts) < _MIN_TRUSTED_PARTS else store.list_newest_run_chunks()
         check()
-    shared.upload(export.store, export.files, trusted)
+    shared.upload(export.store, export.files, None if is_required else trusted)
     return SharedRuns(base64.b64encode(export.root).decode(), parts, redo, export.indexed_tables)
 
 

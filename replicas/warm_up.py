@@ -11,9 +11,10 @@ from contextlib import suppress
 
 from aurora_mysql.core._native import FetchError
 from aurora_mysql.engine.engine import Engine
+from aurora_mysql.engine.rowstore.store_file import DISCARDED_NAME
 from aurora_mysql.engine.rowstore.warming import Activity
 from aurora_mysql.errors import ChunkUnavailableError, StorageError
-from aurora_mysql.util.lsn import Lsn
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 from aurora_mysql.util.timers import sleep_aligned
 from replicas.peer import Peer
 from replicas.prepared_indexes import apply_prepared_indexes
@@ -118,11 +119,13 @@ class WarmUp:
             return False
         began_s, lsn = time.monotonic(), None
         try:
-            if lsns := await self._adopter.list_complete_lsns(row_store.file.position[0]):
-                # Damage may show only later, so each attempt that was in vain makes an older checkpoint more likely.
-                lsn = min(lsns, key=lambda one: (self._attempts[one] // _ATTEMPTS, -one))
-                self._attempts = Counter({one: self._attempts[one] + (one == lsn) for one in lsns})
-                await self._adopter.adopt(lsn, replaces=False)
+            lsns = await self._adopter.list_complete_lsns(row_store.file.position[0])
+            lsns += [ZERO_LSN] if await asyncio.to_thread(self._adopter.has_whole_log) else []
+            # Damage may show only later, so after some attempts an older state is tried.
+            lsn = min(lsns, key=lambda one: (self._attempts[one] // _ATTEMPTS, -one), default=None)
+            self._attempts = Counter({one: self._attempts[one] + (one == lsn) for one in lsns})
+            if lsn is not None:
+                await (self._adopter.adopt(lsn, replaces=False) if lsn else self._adopter.replay_log())
                 log.info("opened the row store of the checkpoint at LSN %d in %.1f s", lsn, time.monotonic() - began_s)
         except ADOPTION_ERRORS as error:
             if lsn is not None and isinstance(error, FetchError | ChunkUnavailableError):
@@ -142,6 +145,8 @@ class WarmUp:
             with suppress(StorageError):  # the next call tries again
                 if await asyncio.to_thread(self._shared.checkpoints.has_run_checkpoint):
                     engine.copy_keeper.allow_drops()
+        if engine.row_store.file.holds_all and not engine.row_store.exporter.list_missing():
+            await asyncio.to_thread(self._remove_discarded_file)
         if not self._shared.is_overflowing:
             return
         file = self._engine.row_store.file
@@ -153,6 +158,15 @@ class WarmUp:
                 log.info("adopted the row store of the checkpoint at LSN %d", lsn)
         except ADOPTION_ERRORS as error:
             log.debug("the row store of the last checkpoint can't be adopted: %s", error)
+
+    def _remove_discarded_file(self) -> None:
+        file = self._engine.row_store.file
+        path, store = file.path.with_name(DISCARDED_NAME), file.store
+        try:
+            if store is not None and path.exists() and self._shared.has_all_parts(store):
+                path.unlink()
+        except (StorageError, OSError) as error:
+            log.debug("the discarded row store stays for now: %s", error)
 
     def _is_colder_than_peers(self) -> bool:
         is_cold = self._warming.is_filling and not self._engine.is_writer

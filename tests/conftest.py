@@ -24,7 +24,7 @@ pytest_plugins = [
     "tests.support.skips",
     "tests.support.temporary_directories",
     "tests.support.tiers",
-    "tests.support.columnar_copies",  # it imports one of the others
+    "tests.support.preview_formats",  # it imports one of the others
 ]
 
 

@@ -42,7 +42,7 @@ from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.duckdb_values import convert_fetched, fetch_batches
 from aurora_mysql.engine.rowstore.load_policy import LARGE_TABLE_ROWS
-from aurora_mysql.errors import AuroraError, StorageError
+from aurora_mysql.errors import AuroraError, MySQLError, StorageError
 from aurora_mysql.redo.batch import CommitBatch
 from aurora_mysql.redo.catalog_codec import decode_catalog
 from aurora_mysql.redo.codec import CommitAssembler
@@ -110,9 +110,12 @@ async def _copy_from_runs(
         await ingest_records(engine, state.records())
         require_all_tables(engine)
         await engine.apply_queue.wait(engine.visible_lsn)  # a build would store the pending commits as a delta
-        for table in engine.catalog.tables.values():
-            if storage_names is None or table.storage_name in storage_names:
-                await engine.copy_keeper.build(table, is_final=True)
+        try:
+            for table in engine.catalog.tables.values():
+                if storage_names is None or table.storage_name in storage_names:
+                    await engine.copy_keeper.build(table, is_final=True)
+        except MySQLError as error:
+            raise StorageError(f"the runs can't be read: {error.message}") from None
         await engine.checkpoint()
     return engine.column_store.path
 

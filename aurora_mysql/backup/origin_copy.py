@@ -51,7 +51,7 @@ class OriginCopier:
             retained = store.read_retained()
             names = sorted(store.collector.list_referenced(retained) - store.chunks.list_stored())
             runs = {name for state in retained.states for name in state.optional_chunks}
-            runs.difference_update(*(state.redo for state in retained.states))
+            runs.difference_update(*(state.omit_optional_runs().listed_chunks for state in retained.states))
         for start in range(0, len(names), _BATCH_CHUNKS):
             if self._stopped.is_set():
                 return

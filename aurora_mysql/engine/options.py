@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import os
 from dataclasses import dataclass
 
 from aurora_mysql.encryption.root_key import RootKey
-from aurora_mysql.util.formats import READABLE_FORMATS, FixedFormats, Formats
+from aurora_mysql.util.formats import READABLE_FORMATS, FixedFormats, Format, Formats
 from aurora_mysql.util.system_memory import memory_bytes
 
 #: By default, uncommitted rows may take this part of the memory. The others go to disk.
 _DEFAULT_UNCOMMITTED_BYTES = memory_bytes() // 64
 _ALL_FORMATS = FixedFormats(READABLE_FORMATS)
+#: This lets all recorded cases run without columnar copies (CONTRIBUTING.md).
+_KEEPS_COPIES = not Format.RUN_CHECKPOINTS.is_known or os.environ.get("AURORA_MYSQL_PREVIEW_COPIES") != "off"
 #: The DuckDB file keeps at least 1/N of the disk cache, and this many bytes.
 _BLOCK_CACHE_DIVISOR, _MIN_BLOCK_CACHE_BYTES = 16, 32 << 20
 #: Blocks are evicted in the background, so 1/N of the disk cache stays free for the row store's next writes.
@@ -44,8 +47,7 @@ class EngineOptions:
         lock_wait_timeout_s: default of innodb_lock_wait_timeout.
         metadata_wait_timeout_s: default of lock_wait_timeout.
         commit_timeout_s: how long a commit waits for the write quorum before the client gets an error.
-        keeps_columnar_copies: without it, a table gets a columnar copy only on request. Nothing but a checkpoint of
-            runs can then replace a lost row store.
+        keeps_columnar_copies: without it, a table gets a columnar copy only on request.
         root_key: the key for DuckDB's files in an encrypted cluster.
         formats: tells which new formats may be written.
     """
@@ -70,7 +72,7 @@ class EngineOptions:
     lock_wait_timeout_s: float = 50.0
     metadata_wait_timeout_s: float = 31_536_000.0
     commit_timeout_s: float = 10.0
-    keeps_columnar_copies: bool = True
+    keeps_columnar_copies: bool = _KEEPS_COPIES
     root_key: RootKey | None = None
     formats: Formats = _ALL_FORMATS
 

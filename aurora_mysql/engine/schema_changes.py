@@ -13,9 +13,10 @@ from aurora_mysql.catalog.model import CatalogDelta, Table
 from aurora_mysql.catalog.name_case import check_names_folded
 from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.ddl_lock import AlterTurn, DdlLock
+from aurora_mysql.engine.rowstore.succession import find_table_without_rows
 from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.waits import Wait, Waiting
-from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error, unsupported
 from aurora_mysql.redo.record import Commit, SchemaChange, TableChange
 from aurora_mysql.util.lsn import Lsn
 
@@ -124,6 +125,7 @@ class SchemaChanges:
                 schema=SchemaChange(delta, list(statements), self._engine.catalog.inverse(delta)),
             )
             assert commit.schema is not None
+            self._check_rows_survive(commit.schema)
             await self._engine.row_store.prepare_schema_change(commit.schema, ctx)
             self._engine.commit_log.annotate(commit, ctx)
             if statements:
@@ -140,6 +142,11 @@ class SchemaChanges:
             self._swap_catalog(commit)
             ctx.seen_lsn = max(ctx.seen_lsn, lsn)
             return lsn
+
+    def _check_rows_survive(self, change: SchemaChange) -> None:
+        """Refuse a change after which no instance could open a table, because each applies the redo to its runs."""
+        if self._engine.row_store.file.holds_all and (table := find_table_without_rows(change, self._engine.catalog)):
+            raise unsupported(f"this change of {table.name} without copying its rows")
 
     async def _log(self, commit: Commit, ctx: ClientSession) -> Lsn:
         """Make a schema change durable and return its LSN.

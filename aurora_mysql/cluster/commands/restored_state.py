@@ -17,6 +17,7 @@ from aurora_mysql.errors import StorageError
 from aurora_mysql.util.lsn import Lsn
 from aurora_mysql.util.redaction import redact
 from replicas.proof import prove_file
+from replicas.rebuild import verify_runs
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +37,7 @@ def verify_state(point: RestorePoint, directory: Path, root: RootKey | None, con
     """
     path = directory / "restored.duckdb"
     try:
+        verify_runs(point.store, point.base)  # the file needs none of their indexes
         materialise(point, path, threads=config.duckdb_threads, memory_bytes=config.memory_limit_bytes, root=root)
         if not point.lsn:
             raise StorageError("the bucket has no commit")

@@ -82,9 +82,9 @@ class CheckpointReserve:
         self._sample()
         known = self._published
         if newest and newest[0].lsn not in known:
-            self._published = {c.lsn: known.get(c.lsn, _Size(c.size_bytes, c.size_bytes)) for c in newest}
+            self._published = {c.lsn: known.get(c.lsn, _Size(c.data_bytes, c.data_bytes)) for c in newest}
             total_bytes = self._total_bytes - self._count_redo_after(newest[0].lsn)
-            file_bytes = newest[0].size_bytes
+            file_bytes = newest[0].data_bytes
             self._set_size(_Size(file_bytes if data_bytes is None else data_bytes, file_bytes), total_bytes)
             self._marker_seen_s = -_PUBLISH_DELAY_S
 
@@ -96,9 +96,13 @@ class CheckpointReserve:
         """
         await self.note_checkpoints()
         total_bytes = self._total_bytes
-        await self._instance.engine.checkpoint()
-        file = await asyncio.to_thread(self._instance.engine.column_store.path.stat)
-        size = _Size(await self._instance.data_bytes(), file.st_size)
+        if (engine := self._instance.engine).columnar_copies.may_drop:
+            await engine.row_store.saver.flush()
+            size = _Size(run_bytes := await self._instance.data_bytes(), run_bytes)
+        else:
+            await engine.checkpoint()
+            file = await asyncio.to_thread(engine.column_store.path.stat)
+            size = _Size(await self._instance.data_bytes(), file.st_size)
         if (redo_bytes := total_bytes - self._measured_total_bytes) >= _MIN_MEASURED_BYTES:
             self._growth = min(size.count_growth(self._size) / redo_bytes, 1.0)
         self._set_size(size, total_bytes)

@@ -172,8 +172,10 @@ class InstanceContext:
         return self.started_server
 
     async def data_bytes(self) -> int:
-        """Return the bytes in use in this instance's database file."""
+        """Return the bytes in use in this instance's database file, or the size of its runs if those replace it."""
         engine = self.engine
+        if engine.columnar_copies.may_drop:
+            return engine.row_store.file.run_bytes
         return await asyncio.get_running_loop().run_in_executor(engine.executor, engine.column_store.used_bytes)
 
     def _set_identity(self, settings: IdentitySettings | None) -> None:

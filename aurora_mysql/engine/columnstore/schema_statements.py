@@ -51,6 +51,13 @@ def list_runnable(change: SchemaChange, catalog: Catalog, uncopied: Collection[s
     return list(filter(is_runnable, change.statements))
 
 
+def may_change_table(statement: str, storage_name: str) -> bool:
+    """Return False if a statement leaves a DuckDB table as it is. Its columns' names and values may look like that."""
+    if (found := _TARGET.match(statement)) is None:
+        return re.search(rf"\b{storage_name}\b", statement) is not None
+    return f"t{found[1]}" == storage_name
+
+
 def list_added_values(change: SchemaChange) -> list[str]:
     """Return the SQL of the values that a change gives to the existing rows in new columns."""
     altering = [statement for statement in change.statements if statement.startswith("ALTER TABLE ")]

@@ -50,9 +50,9 @@ def copy_rows(file: StoreFile, store: Store, source: Table, target: Table, layou
             while not part.is_finished:
                 target.collect(records, (), layout.derived_values.extend(part.read_rows()), [])
                 if records.size_bytes >= file.flush_bytes:
-                    file.write(store, write)
+                    file.write_commits(store, write)
                 yield True
-    file.write(store, write)
+    file.write_commits(store, write)
 
 
 def _convert_rows(layout: StoreLayout, change: TableChange) -> tuple[Iterable[Row], Iterable[Row], list[Batch]]:

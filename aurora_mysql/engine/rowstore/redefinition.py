@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from aurora_mysql.catalog.duckdb_schema import duckdb_type, find_added_value, quote, view_statement
+from aurora_mysql.catalog.duckdb_schema import duckdb_type, find_added_value, quote
 from aurora_mysql.catalog.model import Index, IndexPart, Table
+from aurora_mysql.engine.columnstore.schema_statements import may_change_table
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.rowstore.layout import StoreLayout
 
@@ -70,9 +70,7 @@ def plan_more_indexes(old: StoreLayout, indexes: Sequence[Sequence[str]]) -> Red
 
 def _find_added_values(table: Table, old: Table, statements: Sequence[str]) -> dict[str, str] | None:
     """Return the SQL of the value that each new column has, or None if the statements may do more to the rows."""
-    mention = re.compile(rf"\b{table.storage_name}\b")
-    view = None if table.stored is None else view_statement(table)
-    changing = [statement for statement in statements if statement != view and mention.search(statement)]
+    changing = [statement for statement in statements if may_change_table(statement, table.storage_name)]
     names = set(table.stored_columns).difference(old.stored_columns)
     added = {
         name: value

@@ -171,16 +171,19 @@ class RowStore:
             self.file.discard(error)
         self._start_service(self._save_regularly())
 
-    async def open_shared(self, root: bytes, lsn: Lsn, redo: RedoSource, *, replaces: bool) -> None:
+    async def open_shared(self, root: bytes | None, lsn: Lsn, redo: RedoSource, *, replaces: bool) -> None:
         """Continue with the tables of the checkpoint at `lsn`, and wait until they have caught up with the engine.
 
-        They take the place of the store's own only with `replaces`. Raises StoreError, FetchError or StorageError.
+        Without a `root`, that is the empty database. They take the place of the store's own only with `replaces`.
+        Raises StoreError, FetchError or StorageError.
         """
         await self.wait_until_caught_up()
         while (store := self.file.store) is None:
             await self._workers.run(self.file.create)
         await self._workers.run(self.file.update_limit, store)
-        saved = await asyncio.to_thread(open_shared_state, store, root, lsn)
+        saved = SavedState(store, ZERO_LSN, 0, [], is_shared=True)
+        if root is not None:
+            saved = await asyncio.to_thread(open_shared_state, store, root, lsn)
         if replaces:
             await warm_tables([(one.native, one.layout.table.id) for one in saved.tables], await self.list_hot_keys())
         if store is not self.file.store:
@@ -571,8 +574,10 @@ class RowStore:
                     self._withheld_ids.add(change.table_id)
                 continue
             rows += count_rows(change)
-            if defined and defined.get(change.table_id, stored.keys.table) != stored.keys.table:
-                self._withheld_ids.add(change.table_id)  # the rows have the new definition
+            if (table := defined.get(change.table_id)) is not None and (
+                table != stored.keys.table or table.id in self._get_catalog().drafts
+            ):
+                self._withheld_ids.add(table.id)  # the rows have a new definition, or may go to another copy
             if rows > BULK_ROWS or is_columnar(change) or is_spilled(change):
                 self._record_bulk_change(stored, commit)
 

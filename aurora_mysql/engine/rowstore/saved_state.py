@@ -13,7 +13,16 @@ from weakref import WeakKeyDictionary
 import msgpack
 
 from aurora_mysql.catalog.model import CatalogDelta, Index, IndexPart
-from aurora_mysql.core._native import FetchError, RunFile, SavedTable, Store, StoreError, Table, UnstorableError
+from aurora_mysql.core._native import (
+    FetchError,
+    RunFile,
+    SavedTable,
+    Store,
+    StoreError,
+    StoreFullError,
+    Table,
+    UnstorableError,
+)
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.rowstore.layout import StoreLayout
 from aurora_mysql.engine.rowstore.store_file import StoreFile
@@ -181,11 +190,14 @@ class Saver:
                     return
                 await asyncio.sleep(_RETRY_S)
         except (StoreError, OSError) as error:
-            self._file.on_failure(store, error)
+            if isinstance(error, StoreFullError) and self._file.holds_all:
+                log.warning("the row store has no room to be saved: %s", self._file.limit_name)
+            else:
+                self._file.on_failure(store, error)
 
     async def flush(self) -> None:
         """Empty the memtables before an export, which has their rows but not the before-images of those."""
-        if (store := self._file.store) is not None and store.memtable_bytes:
+        if (store := self._file.store) is not None and store.memtable_bytes and not self._file.is_waiting:
             try:
                 await self._workers.run(self._file.flush, store, self._file.get_horizon_lsn())
             except FetchError as error:

@@ -11,6 +11,7 @@ import tempfile
 import threading
 from collections.abc import Callable
 from concurrent.futures import Executor
+from contextlib import suppress
 from pathlib import Path
 from typing import IO, NamedTuple
 
@@ -21,18 +22,23 @@ from aurora_mysql.engine.rowstore.shared_files import SharedFiles
 from aurora_mysql.errors import StorageError
 from aurora_mysql.storage.chunks.codec import codec_for
 from aurora_mysql.storage.chunks.run_files import attach_chunks
+from aurora_mysql.util import path_checks
 from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 from aurora_mysql.util.memory_files import create_memory_file
 
 log = logging.getLogger(__name__)
 
 FILE_NAME = "row-store"
+#: The file of a store that has failed, until a checkpoint is known to have all its tables.
+DISCARDED_NAME = "row-store.discarded"
 #: The LSN of a read that sees every commit.
 NEWEST = Lsn(sys.maxsize)
 
 #: The file leaves this share of its disk free, but on a large disk no more than this many bytes.
 _RESERVED_SHARE = 0.1
 _MAX_RESERVED_BYTES = 4 << 30
+#: A file that must have all tables leaves only 1/N of that reserve free, and is never deleted for lack of space.
+_NEEDED_RESERVE_DIVISOR, _FULL_RETRY_S = 64, 0.5
 #: A larger file is deleted when less than half of the reserve is left.
 _NEGLIGIBLE_BYTES = 16 << 20
 _MIN_MEMORY_BYTES = 1 << 20
@@ -57,6 +63,14 @@ class FetchCounts(NamedTuple):
 def measure_reserve(disk_bytes: int) -> int:
     """Return the space that the file leaves free on a disk of this size."""
     return min(int(disk_bytes * _RESERVED_SHARE), _MAX_RESERVED_BYTES)
+
+
+def remove_file(path: Path, *, may_be_last_copy: bool) -> None:
+    """Delete a store's file. One that `may_be_last_copy` is renamed instead, unless an earlier one still is."""
+    with suppress(FileNotFoundError):
+        if may_be_last_copy and not path_checks.exists(kept := path.with_name(DISCARDED_NAME)):
+            path.rename(kept)
+        path.unlink()
 
 
 def open_store(file: IO[bytes], root: RootKey | None, cache_bytes: int) -> Store:
@@ -89,6 +103,8 @@ class StoreFile:
         self.position = ZERO_LSN, 0
         #: The store is meant to have every table, because DuckDB and the checkpoints' files may lack them.
         self.holds_all = False
+        #: A write of commits is waiting for room.
+        self.is_waiting = False
         #: Returns the LSNs of the open snapshots before an LSN.
         self.list_snapshots: Callable[[Lsn], list[Lsn]] = lambda _: []
         #: The file's last size limit, and the setting or the resource that has set it.
@@ -193,7 +209,7 @@ class StoreFile:
         """Open a saved file for :meth:`adopt`. Call this on a worker thread. Raises StoreError or OSError."""
         size_bytes = path.stat().st_size
         limit_bytes = self._measure_disk_limit(size_bytes)
-        if limit_bytes < max(size_bytes, self._memory_file_limit_bytes):
+        if limit_bytes < max(size_bytes, self._memory_file_limit_bytes) and not self.holds_all:
             raise StoreError("it doesn't fit in cache_file_bytes, disk_cache_bytes or the free disk space")
         self.on_resize(size_bytes)
         store = self._open(path.open("r+b"), is_in_memory=False)
@@ -233,7 +249,7 @@ class StoreFile:
             self.on_resize(0)
             try:
                 if self._path is not None:
-                    self._path.unlink(missing_ok=True)
+                    remove_file(self._path, may_be_last_copy=self.holds_all and reason is not None)
             except OSError as error:
                 log.warning("the row store's file can't be deleted: %s", error)
 
@@ -285,6 +301,21 @@ class StoreFile:
         self.shared.make_room(store, limit_bytes // _EVICTION_DIVISOR, self.may_overflow)
         return write()
 
+    def write_commits[T](self, store: Store, write: Callable[[], T]) -> T:
+        """Run :meth:`write`. If nothing else has the rows, wait for room, and thereby make further commits wait."""
+        while True:
+            try:
+                result, self.is_waiting = self.write(store, write), False
+                return result
+            except StoreFullError:
+                if not self.holds_all or self.shared is None or store is not self.store:
+                    raise
+            if not self.is_waiting:
+                log.warning("writes wait, because the row store has reached its limit: %s", self.limit_name)
+            self.is_waiting = True
+            if self.shared.wait_for_stop(_FULL_RETRY_S):
+                raise FetchError("the instance is shutting down")
+
     def may_overflow(self) -> bool:
         """Return True if files may move to the chunk store. That wouldn't help a full disk that has a zone too."""
         shared = self.shared
@@ -302,7 +333,9 @@ class StoreFile:
     def _measure_disk_limit(self, size_bytes: int) -> int:
         disk = shutil.disk_usage(self._directory)
         reserved_bytes = measure_reserve(disk.total)
-        if size_bytes > _NEGLIGIBLE_BYTES and disk.free < reserved_bytes // 2:
+        if self.holds_all:  # the checkpoints that free a full disk need this file
+            reserved_bytes //= _NEEDED_RESERVE_DIVISOR
+        elif size_bytes > _NEGLIGIBLE_BYTES and disk.free < reserved_bytes // 2:
             raise StoreError("the disk is nearly full")
         return min(self._options.row_file_bytes, size_bytes + max(disk.free - reserved_bytes, 0))
 
@@ -316,10 +349,10 @@ class StoreFile:
     def flush(self, store: Store, horizon_lsn: Lsn) -> None:
         """Write the memtables to the file. Call this on a worker thread."""
         size_bytes = store.memtable_bytes
-        freed_bytes = self.write(store, lambda: store.flush(horizon_lsn))
+        freed_bytes = self.write_commits(store, lambda: store.flush(horizon_lsn))
         if size_bytes >= self.flush_bytes and freed_bytes < size_bytes // 4 and self.is_full(store):
             # An old snapshot keeps too many versions in memory.
-            self.write(store, lambda: store.flush(self.get_horizon_lsn(), moves_all=True))
+            self.write_commits(store, lambda: store.flush(self.get_horizon_lsn(), moves_all=True))
 
     def schedule_flush(self) -> bool:
         """Arrange for recent changes to be flushed. Return False if the flushes have fallen too far behind."""

@@ -10,8 +10,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
-from aurora_mysql.catalog.model import Table
+from aurora_mysql.catalog.model import Catalog, Table
 from aurora_mysql.engine.columnstore.schema_statements import list_created, may_copy_rows
+from aurora_mysql.engine.keys import TableKeys
+from aurora_mysql.engine.rowstore.layout import StoreLayout
 from aurora_mysql.engine.rowstore.redefinition import Redefinition, plan_redefinition
 from aurora_mysql.engine.rowstore.table_copy import TableCopy
 from aurora_mysql.redo.record import SchemaChange
@@ -41,6 +43,19 @@ def list_new_tables(change: SchemaChange) -> list[Table]:
     """Return the definitions whose storage the change creates without rows."""
     created = () if may_copy_rows(change) else set(list_created(change))
     return [table for table in change.delta.defined_tables if table.storage_name in created]
+
+
+def find_table_without_rows(change: SchemaChange, catalog: Catalog) -> Table | None:
+    """Return a definition that a change of `catalog` can't give its rows without DuckDB, if there is one."""
+    new_ids, replaced = {table.id for table in list_new_tables(change)}, catalog.list_replaced(change.delta)
+    for table in change.delta.defined_tables:
+        if table.id in new_ids or catalog.tables_by_id.get(table.id) == table:
+            continue
+        earlier = catalog.tables_by_id.values() if table.id in change.delta.drafts else replaced
+        layouts = (StoreLayout(TableKeys(old)) for old in earlier if old.storage_name == table.storage_name)
+        if not any(plan_redefinition(old, table, change.statements, may_rewrite=True) for old in layouts):
+            return table
+    return None
 
 
 def list_forked_names(change: SchemaChange) -> set[str]:

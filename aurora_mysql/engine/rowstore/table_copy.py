@@ -6,6 +6,7 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import Callable, Coroutine, Generator
+from contextlib import ExitStack
 from itertools import groupby, takewhile
 
 import duckdb
@@ -286,12 +287,12 @@ class TableCopy:
                     yield_gil()
 
     def _ingest(self, lsn: Lsn, changes: list[TableChange]) -> Generator[bool]:
-        native, records, left_rows = self.native, Records(), sum(map(count_rows, changes))
+        file, native, records, left_rows = self._file, self.native, Records(), sum(map(count_rows, changes))
         for part in split_changes(changes, _MIN_INGESTED_ROWS):
             collect_change(native, self.layout, records, part)
             left_rows -= count_rows(part)
             if not left_rows or records.size_bytes >= self._file.flush_bytes * 3 // 4:
-                self._file.write(self.store, lambda: native.ingest(records, lsn, self._file.get_horizon_lsn()))
+                file.write_commits(self.store, lambda: native.ingest(records, lsn, file.get_horizon_lsn()))
                 yield True
 
     async def _redefine(self, lsn: Lsn, new: Redefinition) -> None:
@@ -303,27 +304,30 @@ class TableCopy:
         added = await self._workers.query(read_added) if new.added_query else None
         self._stop_build()
         try:
-            if not new.rewrites or new.layout.table.stored_columns != self.layout.table.stored_columns:
+            if new.rewrites:
+                await self._rewrite(lsn, new, added)
+            else:
                 snapshots = self._list_old_snapshots(lsn)
                 self.native = self.native.redefine(new.layout.schema, new.columns, new.indexes, added, lsn, snapshots)
         except UnstorableError as error:
             raise ReloadError(error) from None
-        if new.rewrites:
-            await self._rewrite(lsn, new.layout)
         self.layout, self._defined_lsn = new.layout, lsn
         if self.rows <= SMALL_TABLE_ROWS and self.native.has_unbuilt_indexes:
             await self._fill_indexes(lambda: self._build_steps(self.native, lsn))  # statements wait for this
 
-    async def _rewrite(self, lsn: Lsn, layout: StoreLayout) -> None:
-        """Store the rows again in `layout`, which has the native table's columns. Older snapshots lose the table."""
-        old, new = self.native, self.store.create_table(layout.schema)
-        try:
-            new.finish_load(ZERO_LSN)
-            await self._workers.run_steps(copy_rows(self._file, self.store, old, new, layout))
-            new.finish_load(lsn)
-            self.native, self.recorded_values = new, None
-        finally:
-            (old if self.native is new else new).drop()
+    async def _rewrite(self, lsn: Lsn, new: Redefinition, added: Batch | None) -> None:
+        """Store the rows again. A save meanwhile has the old definition, and older snapshots then lose the table."""
+        old = source = self.native
+        with ExitStack() as unused:
+            if new.layout.table.stored_columns != self.layout.table.stored_columns:
+                source = old.redefine(new.layout.schema, new.columns, new.indexes, added, lsn, is_fork=True)
+                unused.callback(source.drop)
+            target = self.store.create_table(new.layout.schema)
+            unused.callback(lambda: (old if self.native is target else target).drop())
+            target.finish_load(ZERO_LSN)
+            await self._workers.run_steps(copy_rows(self._file, self.store, source, target, new.layout))
+            target.finish_load(lsn)
+            self.native, self.recorded_values = target, None
 
     def _start_build(self) -> None:
         if self.is_complete and not self._defers_builds and self._building is None and self.native.has_unbuilt_indexes:

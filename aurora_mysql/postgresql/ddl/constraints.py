@@ -26,6 +26,7 @@ class ConstraintChange:
         rules: the checks that the endpoint evaluates. The rows must pass those whose names are `unchecked`.
         drops, additions: the clauses for MySQL's statement.
         forbidden_rows: DuckDB conditions that no row may meet, with their errors.
+        parents: the further tables that those conditions read.
         new_parents: the tables against which the rows are validated.
     """
 
@@ -48,6 +49,7 @@ class ConstraintChange:
         self.drops: list[str] = []
         self.additions: list[str] = []
         self.forbidden_rows: list[tuple[str, PgError]] = []
+        self.parents: list[Table] = []
         self.new_parents: list[Table] = []
         self.new_keys: list[ForeignKey] = []
         #: The rules that the mirror doesn't show stay as they are.
@@ -130,6 +132,7 @@ class ConstraintChange:
         )
         condition = f"{present} AND NOT EXISTS (SELECT 1 FROM {parent.physical_name} p WHERE {links})"
         self.forbidden_rows.append((condition, PgError("23503", message, fields={"n": name})))
+        self.parents.append(parent)
 
     def _name_constraint(self, name: str) -> str:
         """Return a name that is unique in the database, as MySQL requires."""

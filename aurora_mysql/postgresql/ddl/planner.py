@@ -258,7 +258,8 @@ class _Application:
         for change in [change for change in self._changes if change.reads_rows]:
             conditions = [condition for condition, _ in change.forbidden_rows]
             conditions += [" OR ".join(f"({one})" for one in change.rewritten_rows) or "false", "true"]
-            *forbidden, is_rewritten, has_rows = await _find_rows(self._session, change.table, conditions)
+            parents = change.constraints.parents
+            *forbidden, is_rewritten, has_rows = await _find_rows(self._session, change.table, conditions, parents)
             if any(forbidden):
                 raise change.forbidden_rows[forbidden.index(True)][1]
             if is_rewritten:
@@ -358,8 +359,8 @@ class _Application:
         await DdlRun(self._ctx, self._engine, self._session.executor.services, self._ctx.database).commit(delta)
 
 
-async def _find_rows(session: Session, table: Table, conditions: Sequence[str]) -> list[bool]:
-    """Return for each DuckDB condition whether a stored row meets it."""
+async def _find_rows(session: Session, table: Table, conditions: Sequence[str], others: Sequence[Table]) -> list[bool]:
+    """Return for each DuckDB condition, which may read the `others`, whether a stored row meets it."""
 
     def find(cursor: duckdb.DuckDBPyConnection) -> list[bool]:
         def has_row(condition: str) -> bool:
@@ -372,4 +373,5 @@ async def _find_rows(session: Session, table: Table, conditions: Sequence[str]) 
         ]
 
     services = session.executor.services
-    return await read_tables(DdlRun(session.ctx, services.engine, services, session.ctx.database), find, [table])
+    run = DdlRun(session.ctx, services.engine, services, session.ctx.database)
+    return await read_tables(run, find, [table, *others])

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 from collections.abc import Callable
+from typing import NamedTuple
 
 from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS, manifest_name
 from aurora_mysql.storage.checkpoints.references import SortedNames, iter_known_references
@@ -11,6 +12,13 @@ from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from aurora_mysql.storage.chunks.blob_store import ARCHIVE_PREFIX
 from aurora_mysql.storage.chunks.manifest import Checkpoint, encode_manifest
 from aurora_mysql.storage.chunks.store import ChunkScrubStats
+
+
+class _Progress(NamedTuple):
+    """The chunks that every zone has, and the optional ones, which may have reached only some zones."""
+
+    replicated: set[str]
+    attempted: set[str]
 
 
 class StoreRepair:
@@ -84,7 +92,7 @@ class StoreRepair:
         Raises:
             StorageError, OSError: a store or a chunk is unavailable.
         """
-        store, done = self._store, set[str]()
+        store, done = self._store, _Progress(set(), set())
         with store.lock("alone"):
             store.set_aside_foreign()
         with store.lock("beside_others") as check:
@@ -95,7 +103,7 @@ class StoreRepair:
             for pin in () if store.location.is_bucket else store.list_pins():
                 self._replicate_chunks(pin, done)
 
-    def _replicate(self, done: set[str], check: Callable[[], None]) -> None:
+    def _replicate(self, done: _Progress, check: Callable[[], None]) -> None:
         store = self._store
         store.location.repair()
         if store.location.is_bucket:  # the writer's next check of the bucket updates the zones' record
@@ -116,10 +124,10 @@ class StoreRepair:
                     if zone.read(key) != document:
                         zone.write(key, document)
 
-    def _replicate_chunks(self, state: Checkpoint, done: set[str]) -> None:
+    def _replicate_chunks(self, state: Checkpoint, done: _Progress) -> None:
         chunks = self._store.chunks
-        for name in set(state.all_chunks) - done:
+        for name in set(state.all_chunks) - done.replicated:
             chunks.replicate(name)
-            done.add(name)
-        chunks.copy_runs(chunks, set(state.optional_chunks) - done)
-        done.update(state.optional_chunks)
+            done.replicated.add(name)
+        chunks.copy_runs(chunks, set(state.optional_chunks) - done.replicated - done.attempted)
+        done.attempted.update(state.optional_chunks)

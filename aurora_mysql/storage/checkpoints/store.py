@@ -164,8 +164,8 @@ class CheckpointStore:
     def list_newest_run_chunks(self) -> tuple[str, ...]:
         """Return the chunks of the newest verified checkpoint's runs. Raises StorageError without a quorum."""
         # One zone may have missed a replacement of the runs, and name chunks that are deleted.
-        verified = (one for one in self._select_own(self._read_checkpoints()) if one.is_verified)
-        return next((one.run_chunks for one in verified), ())
+        newest = [one for one in self._select_own(self._read_checkpoints()) if one.is_verified][:1]
+        return next((one.run_chunks for one in self.select_complete(newest)), ())
 
     def withdraw_unproved(self) -> int:
         """Drop the checkpoints after the newest proved one, which may share a damaged block. Return their number."""

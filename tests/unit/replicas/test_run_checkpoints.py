@@ -1,22 +1,34 @@
 """Test checkpoints that consist only of runs, and all that reads them."""
 
 import asyncio
+import errno
 import random
+import shutil
+import threading
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
+from aurora_mysql.backup import new_cluster
 from aurora_mysql.backup.export import export_snapshot, open_export
+from aurora_mysql.backup.origin_copy import OriginCopier
+from aurora_mysql.catalog.model import CatalogDelta
 from aurora_mysql.encryption.root_key import RootKey
+from aurora_mysql.engine.rowstore import store_file, table_copy
 from aurora_mysql.engine.rowstore.exporter import Exporter
 from aurora_mysql.engine.rowstore.store_file import FILE_NAME as ROW_STORE
 from aurora_mysql.engine.transaction import table_loads
 from aurora_mysql.errors import DamagedFileError, MySQLError, StorageError
+from aurora_mysql.sql.statements.ddl import alter
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
+from aurora_mysql.storage.chunks.blob_store import LocalBlobStore
 from aurora_mysql.storage.chunks.reencoding import reencode
-from aurora_mysql.storage.chunks.store import to_object_key
+from aurora_mysql.storage.chunks.store import ChunkStore, to_object_key
 from aurora_mysql.util.formats import Format
+from replicas import run_publisher
 from replicas.bootstrap import FILE_NAME as DUCKDB_FILE
+from replicas.rebuild import verify_runs
 from tests.support.engine_world import until
 from tests.support.exhaustive import mark_variants
 from tests.support.run_world import Client, manual_reviews, with_run_world  # noqa: F401
@@ -106,7 +118,7 @@ def test_a_checkpoint_that_lacks_a_table_is_not_published(tmp_path, run_checkpoi
     with_run_world(tmp_path, run_checkpoints, work)
 
 
-def test_a_lost_row_store_comes_from_an_older_checkpoint_or_gives_an_error(tmp_path, run_checkpoints, monkeypatch):
+def test_a_lost_row_store_comes_from_an_older_state_or_gives_an_error(tmp_path, run_checkpoints, monkeypatch):
     async def work(world):
         writer = await world.add_writer()
         await writer.drop_copy()
@@ -119,11 +131,16 @@ def test_a_lost_row_store_comes_from_an_older_checkpoint_or_gives_an_error(tmp_p
 
         await until(lambda: not writer.list_remote())
         delete_chunks(world, older.run_chunks)
+        writer.file.on_failure(writer.file.store, OSError("the disk has failed"))
+        assert await writer.fetch("SELECT COUNT(*), MIN(k) FROM t") == [(300, -1)]
+
+        del world.volume.records[0]
         monkeypatch.setattr(table_loads, "MAX_ABSENT_S", 0.2)
         writer.file.on_failure(writer.file.store, OSError("the disk has failed"))
         for sql in (ALL_ROWS, "SELECT k FROM t WHERE id = 1", "INSERT INTO t VALUES (1, 1, '')", "DELETE FROM t"):
             with pytest.raises(MySQLError, match="no checkpoint can be opened"):
                 await writer.fetch(sql)
+        assert (writer.path / store_file.DISCARDED_NAME).exists()
 
     with_run_world(tmp_path, run_checkpoints, work)
 
@@ -142,6 +159,114 @@ def test_a_snapshot_keeps_its_runs_in_an_export_and_under_another_key(tmp_path, 
         store.chunks.copy_runs(other.chunks, copy.run_chunks)
         with pytest.raises(DamagedFileError):
             await world.restore(checkpoint=replace(checkpoint, runs=copy.runs))
+
+    with_run_world(tmp_path, run_checkpoints, work)
+
+
+def test_a_name_that_looks_like_a_storage_name_loses_no_table(tmp_path, run_checkpoints):
+    async def work(world):
+        writer = await world.add_writer(10)
+        await writer.run("CREATE TABLE p (id INT PRIMARY KEY, t3 INT)", "INSERT INTO p VALUES (1, 1)")
+        await writer.run("CREATE TABLE c (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES p (id))")
+        await writer.run("INSERT INTO c VALUES (1)", "ALTER TABLE p RENAME COLUMN id TO pid")
+        assert writer.get_table("c").storage_name == "t3" and await world.restore("c") == [(1,)]
+
+    with_run_world(tmp_path, run_checkpoints, work)
+
+
+def test_a_schema_change_that_the_runs_cannot_follow_is_not_logged(tmp_path, run_checkpoints):
+    async def work(world):
+        writer = await world.add_writer(10)
+        table, lsn = writer.get_table(), writer.engine.visible_lsn
+        delta, sql = CatalogDelta(tables={("d", "t"): replace(table, comment="new")}), "UPDATE vol.main.t1 SET k = 0"
+        with pytest.raises(MySQLError, match="without copying its rows"):
+            await writer.engine.schema.commit(writer.session.ctx, delta, [sql])
+        assert writer.engine.visible_lsn == lsn
+
+    with_run_world(tmp_path, run_checkpoints, work)
+
+
+def test_a_checkpoint_during_a_rewrite_of_the_rows_is_complete(tmp_path, run_checkpoints, monkeypatch):
+    may_copy, copy_rows = threading.Event(), table_copy.copy_rows
+
+    def copy_later(*arguments):
+        assert may_copy.wait(60)
+        yield from copy_rows(*arguments)
+
+    async def work(world):
+        writer = await world.add_writer(10)
+        await writer.run("CREATE TABLE u (id INT PRIMARY KEY, s VARBINARY(50))", "INSERT INTO u VALUES (1, 'abc')")
+        monkeypatch.setattr(table_copy, "copy_rows", copy_later)
+        monkeypatch.setattr(Exporter, "is_ready", lambda *_: True)
+        monkeypatch.setattr(alter.batches, "BATCH_ROWS", 0)
+        try:
+            await writer.run("ALTER TABLE u ADD b INT DEFAULT 7 AFTER id, ADD UNIQUE KEY (s(2))")
+            await writer.checkpointer.take()
+            assert not writer.get_stored("u").copy.is_idle
+        finally:
+            may_copy.set()
+        assert await world.restore("u") == [(1, 7, b"abc")]
+        with pytest.raises(MySQLError, match="Duplicate entry"):
+            await writer.run("INSERT INTO u VALUES (2, 2, 'abd')")
+
+    with_run_world(tmp_path, run_checkpoints, work)
+
+
+def test_a_clone_keeps_its_origin_until_it_has_the_runs(tmp_path, run_checkpoints, monkeypatch):
+    async def work(world):
+        store = (await world.add_writer()).checkpoints
+        checkpoint, write = store.all()[0], LocalBlobStore.write
+
+        def refuse_parts(zone, key, data):
+            if key.rpartition("/")[2] in checkpoint.runs.parts:
+                raise OSError(errno.ENOSPC, "No space left on device")
+            write(zone, key, data)
+
+        monkeypatch.setattr(new_cluster, "MAX_COPIED_BYTES", 0)
+        monkeypatch.setattr(ChunkStore, "share_from", lambda *_: False)
+        new_cluster.prepare_directory(tmp_path / "clone")
+        end, options = lambda: (checkpoint.lsn, checkpoint.time_us), {"share": True, "progress": lambda _: None}
+        created = new_cluster.create_from_checkpoint(tmp_path / "clone", store.chunks, checkpoint, None, end, **options)
+        clone = CheckpointStore(tmp_path / "clone" / "volume", created.cluster_id, is_local=True)
+        with clone.pin_runs(checkpoint.runs.parts):
+            with monkeypatch.context() as patch, pytest.raises(StorageError, match="could store a chunk"):
+                patch.setattr(LocalBlobStore, "write", refuse_parts)
+                OriginCopier(clone).copy()
+            OriginCopier(clone).copy()
+        assert clone.origin.find_store() is None and await world.restore(store=clone) == ROWS
+
+    with_run_world(tmp_path, run_checkpoints, work)
+
+
+def test_the_next_checkpoint_stores_a_lost_part_again(tmp_path, run_checkpoints, monkeypatch):
+    monkeypatch.setattr(run_publisher, "_MIN_TRUSTED_PARTS", 1)
+
+    async def work(world):
+        writer = await world.add_writer()
+        delete_chunks(world, writer.checkpoints.all()[0].runs.parts)
+        with pytest.raises(StorageError, match="no intact replica"):
+            verify_runs(writer.checkpoints, writer.checkpoints.all()[0])
+        await writer.run("CREATE DATABASE e")
+        await writer.checkpointer.take()
+        assert await world.restore() == ROWS
+
+    with_run_world(tmp_path, run_checkpoints, work)
+
+
+def test_a_full_disk_makes_writes_wait_and_keeps_the_row_store(tmp_path, run_checkpoints, monkeypatch, caplog):
+    async def work(world):
+        writer = await world.add_writer(10)
+        await writer.drop_copy()
+        store, usage = writer.file.store, shutil.disk_usage(tmp_path)
+        with monkeypatch.context() as patch:
+            patch.setattr(store_file, "_NEGLIGIBLE_BYTES", 0)
+            patch.setattr(store_file, "shutil", SimpleNamespace(disk_usage=lambda _: usage._replace(free=0)))
+            inserting = asyncio.create_task(writer.insert(10, 3000))
+            await until(lambda: writer.file.is_waiting, timeout_s=60)
+            assert await writer.fetch("SELECT k FROM t WHERE id = 8") == [(1,)]
+        await inserting
+        assert writer.file.store is store and "writes wait" in caplog.text
+        assert await writer.fetch("SELECT COUNT(*) FROM t") == [(3000,)]
 
     with_run_world(tmp_path, run_checkpoints, work)
 

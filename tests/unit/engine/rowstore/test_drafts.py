@@ -98,3 +98,29 @@ def test_an_abandoned_draft_never_supplies_its_old_rows(tmp_path, monkeypatch, i
         assert await instance.fetch("SELECT * FROM t WHERE id = 1") == [(1, 11, 7)]
 
     with_restartable(tmp_path, work)
+
+
+def test_a_draft_without_a_copy_gets_the_rows_of_the_commit_that_publishes_it(tmp_path):
+    async def work(writer):
+        await create_table(writer)
+        reader, engine = Restartable(tmp_path / "reader"), writer.engine
+        reader.volume.records, reader.volume.attach = writer.volume.records, lambda _: None
+        await reader.start()
+        try:
+            tx = engine.begin(writer.session.ctx)
+            draft = writer.session.ctx.draft = SchemaDraft(engine, tx, PrivateCatalog(engine))
+            old = draft.catalog.tables["d", "t"]
+            new = replace(old, indexes=(*old.indexes, Index("v", (IndexPart("v"),))))
+            await draft.add(CatalogDelta(tables={("d", "t"): new}))
+            await follow(reader, writer)
+            await reader.load()
+            await insert(tx, draft.catalog.tables["d", "t"], (3, 30))
+            await draft.commit()
+            writer.session.ctx.draft = None
+            await follow(reader, writer)
+            await reader.assert_stored()
+            assert await reader.fetch("SELECT * FROM t WHERE id = 3") == [(3, 30)]
+        finally:
+            await reader.engine.close()
+
+    with_restartable(tmp_path / "writer", work)

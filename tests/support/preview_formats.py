@@ -1,30 +1,13 @@
-"""A pytest plugin: with ``--without-columnar-copies``, no engine in the tests' processes gives DuckDB a table."""
+"""A pytest plugin with the fixture that turns on the unfinished format `run_checkpoints`."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 
 import pytest
 
 from aurora_mysql.util import formats
 from tests.support.preloaded.plugin import preload
-
-
-def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--without-columnar-copies", action="store_true", help="keep all tables only in the row store")
-
-
-def pytest_configure(config: pytest.Config) -> None:
-    if config.getoption("--without-columnar-copies"):
-        from aurora_mysql.engine.engine import Engine  # noqa: PLC0415
-
-        initialize = Engine.__init__
-
-        def initialize_without_copies(self, *arguments, options, **keywords):
-            initialize(self, *arguments, options=replace(options, keeps_columnar_copies=False), **keywords)
-
-        Engine.__init__ = initialize_without_copies
 
 
 @pytest.fixture(scope="session")
