@@ -12,6 +12,7 @@ from contextlib import ExitStack, asynccontextmanager, nullcontext, suppress
 from functools import partial
 
 from aurora_mysql.engine.engine import Engine
+from aurora_mysql.engine.rowstore.shared_files import SharedFiles
 from aurora_mysql.errors import CheckpointBlockedError, DamagedFileError, StorageError
 from aurora_mysql.storage.cache.upload import upload_checkpoint
 from aurora_mysql.storage.checkpoints.retention import is_mostly_new, is_proof_due, list_changed_chunks
@@ -57,6 +58,9 @@ class Checkpointer:
         shared = engine.row_store.file.shared
         self._runs = None if shared is None or read_redo is None else RunPublisher(engine.row_store, shared, read_redo)
         self._run_checkpoints = RunCheckpoints(engine, shared, read_redo) if shared and read_redo else None
+        if read_redo is None and engine.columnar_copies.may_drop:
+            # This is the first checkpoint of a new volume. The engine gets no commits, so the runs need no redo.
+            self._run_checkpoints = RunCheckpoints(engine, SharedFiles(store), lambda *_: ())
         self._engine, self._store, self._file = engine, store, engine.column_store.file
         self._lock, self._threads = asyncio.Lock(), ThreadPool(2, "checkpoint")
         self._next_proof_s, self._failures, self._is_suspect = 0.0, 0, False

@@ -21,9 +21,10 @@ import pyarrow as pa
 from aurora_mysql.catalog.duckdb_schema import duckdb_type, quote
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.core._native import Transaction as NativeTransaction
-from aurora_mysql.engine.client_session import NoSession
+from aurora_mysql.engine.client_session import ClientSession, NoSession
 from aurora_mysql.engine.columnstore.applier import Applier
 from aurora_mysql.engine.copy_policy import Absence, choose_dropped
+from aurora_mysql.engine.locks.report import list_waits
 from aurora_mysql.engine.rowstore.store_file import NEWEST, measure_reserve
 from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.transaction.queries import run_query
@@ -38,6 +39,7 @@ from aurora_mysql.util.timers import sleep_aligned
 log = logging.getLogger(__name__)
 
 REVIEW_INTERVAL_S = 1.0
+_LOCK_CHECK_INTERVAL_S = 0.1
 _RETRY_S, _RETRY_AFTER_DIFFERENCE_S = 10.0, 3600.0
 #: After a failed build, the next one also waits this many times as long as that one took.
 _RETRY_FACTOR = 10
@@ -59,6 +61,7 @@ class CopyKeeper:
         self._engine, self._applier, self._copies = engine, applier, engine.columnar_copies
         self.uncompared: set[str] = set()
         self.pinned: Collection[tuple[str, str]] = ()
+        #: That of the last transaction.
         self._session = NoSession()
         self._leaving: dict[str, Table] = {}
         self._lock = asyncio.Lock()
@@ -73,9 +76,7 @@ class CopyKeeper:
         self._task = asyncio.create_task(self._run(), name="copy-keeper")
 
     async def close(self) -> None:
-        self._session.kill_query = True
-        for interrupt in list(self._session.on_kill):
-            interrupt()
+        _interrupt(self._session)
         if self._task is not None:
             self._task.cancel()
             await asyncio.wait((self._task,))
@@ -216,7 +217,8 @@ class CopyKeeper:
 
     @contextmanager
     def _reading(self) -> Iterator[Transaction]:
-        engine, session = self._engine, self._session
+        engine, session = self._engine, NoSession()
+        self._session = session
         handle = NativeTransaction(engine.native.core, session.session_id, "REPEATABLE-READ", True, False)
         tx = Transaction(engine, session, handle)
         try:
@@ -232,6 +234,7 @@ class CopyKeeper:
                 is_stored = await require_in_row_store(tx, table)
                 if not is_stored or try_open_runs(tx, table, await take_view(tx), stack) is None:
                     return False
+                stack.callback(asyncio.create_task(self._yield_to_waiters(tx)).cancel)
                 for uses_copy in (True, False):
                     tx.forced_columnar_copy, scans = uses_copy, tx.run_scans
                     sums.append((await run_query(tx, sql, tables=[table])).rows)
@@ -245,6 +248,12 @@ class CopyKeeper:
             log.error("the columnar copy and the runs of %s differ: run CHECK TABLE ... EXTENDED", _name(table))
             use.retry_at_s = time.monotonic() + _RETRY_AFTER_DIFFERENCE_S
         return sums[0] == sums[1]
+
+    async def _yield_to_waiters(self, tx: Transaction) -> None:
+        """End the transaction's query once a schema change waits for its metadata lock, and others behind that."""
+        while not any(one.owner_id == tx.id for wait in list_waits(self._engine.locks) for one in wait.blockers):
+            await asyncio.sleep(_LOCK_CHECK_INTERVAL_S)
+        _interrupt(tx.ctx)
 
     async def _try_build(self, table: Table) -> bool:
         use, began_s = self._copies.get_use(table), time.monotonic()
@@ -298,6 +307,12 @@ class CopyKeeper:
         disk = shutil.disk_usage(self._engine.directory)
         if disk.free < measure_reserve(disk.total) and disk.free < 8 * _STEP_BYTES + self._applier.unsaved_bytes:
             raise StorageError("the disk is nearly full")
+
+
+def _interrupt(session: ClientSession) -> None:
+    session.kill_query = True
+    for interrupt in list(session.on_kill):
+        interrupt()
 
 
 def _join_batches(batches: Iterator[pa.RecordBatch]) -> pa.Table | None:

@@ -529,6 +529,13 @@ class Engine:
             frozen = await create_on_thread(self.executor, file.freeze, file.thaw)
             return frozen, queue.checkpointed_lsn, queue.checkpointed_time_us
 
+    def has_all_data_locally(self) -> bool:
+        """Return True if a checkpoint could be taken without the chunk store."""
+        if not self.columnar_copies.may_drop:
+            return self.column_store.file.is_complete
+        files = () if (store := self.row_store.file.store) is None else store.list_files()
+        return all(one.is_local for one in files) and not self.row_store.exporter.list_missing()
+
     async def describe_state(self) -> AppliedState:
         """Return the catalog, the counters and the statistics at an LSN from `visible_lsn` on."""
         states = list[AppliedState]()

@@ -70,7 +70,9 @@ def observe(server, database, script):
     with server.connect(database) as own, server.connect(database) as other:
         other.execute("BEGIN; SELECT FROM job WHERE id = 2 FOR UPDATE")
         own.execute("BEGIN")
-        return [run_statement(own, sql) for sql in list_statements(script)], run_statement(other, UNLOCKED)
+        found = [run_statement(own, sql) for sql in list_statements(script)], run_statement(other, UNLOCKED)
+        own.execute("ROLLBACK")  # an update would change the unspecified order in which later scripts read the rows
+        return found
 
 
 @pytest.fixture(scope="module")

@@ -55,7 +55,7 @@ class MultiNodeState:
     async def seed_volume(self) -> SeedResult:
         """Stop replicating, and publish the local data as the first checkpoint of a new volume."""
         instance = self._instance
-        if instance.receiver is None or not instance.engine.column_store.file.is_complete:
+        if instance.receiver is None or not instance.engine.has_all_data_locally():
             raise ControlError(f"{instance.spec.id} does not have all of its data yet")
         await instance.receiver.stop()
         store = CheckpointStore(

@@ -22,7 +22,7 @@ Intervals = Sequence[tuple[Any, Any]]
 Bounds = Mapping[str, Intervals]
 
 _COMPARISONS = {"=": "equal", "<": "less", "<=": "less_equal", ">": "greater", ">=": "greater_equal"}
-#: The kinds of conditions are found by recursion.
+#: DuckDB applies a more deeply nested condition itself, because analysing it would exceed the recursion limit.
 _MAX_DEPTH = 200
 
 

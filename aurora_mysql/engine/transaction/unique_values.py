@@ -60,7 +60,8 @@ async def check_counters(tx: Transaction, table: Table) -> None:
     highest: dict[str, float] = {}
     for name in names:
         await tx.use_table(table)
-        if (found := await _find_highest_stored(tx, table, name)) is not None:
+        limit = numbering.find_highest_relevant(table, name)
+        if (found := await find_highest_stored(tx, table, name, limit)) is not None:
             highest[name] = found
     if names := [name for name in names if name not in highest]:
         stored = await wait_for_bulk_changes(tx, table)
@@ -82,14 +83,13 @@ async def check_counters(tx: Transaction, table: Table) -> None:
     numbering.raise_above_stored(table, highest)
 
 
-async def _find_highest_stored(tx: Transaction, table: Table, name: str) -> float | None:
-    """Return a counted column's highest value from the end of its index, or None if DuckDB must scan for it."""
+async def find_highest_stored(tx: Transaction, table: Table, name: str, limit: int | None) -> float | None:
+    """Return a counted column's highest value up to `limit` from its index, or None if DuckDB must scan for it."""
     stored, position = get_stored(tx, table), table.position[name.lower()]
     if not stored.policy.is_permanent or not await tx.engine.row_store.load(stored, tx.ctx):
         return None
     if (index := stored.layout.by_values.get((position,))) is None:
         return None
-    limit = tx.engine.auto_increment.find_highest_relevant(table, name)
     ranges = [((), () if limit is None else (limit,))]
     rows = await read_cached(
         tx.engine.executor, lambda: stored.scan(index.number, ranges, NEWEST, 1, backwards=True), tx.ctx

@@ -7,6 +7,7 @@ import pytest
 from aurora_mysql.engine import copy_keeper, copy_policy
 from aurora_mysql.engine.copy_policy import Absence, CopyUse, choose_dropped
 from aurora_mysql.errors import ER, MySQLError
+from tests.support.engine_world import until
 from tests.support.run_world import Client, manual_reviews, with_run_world  # noqa: F401
 from tests.support.sharing_world import small_limits  # noqa: F401
 from tests.unit.engine.rowstore.test_drafts import begin_with_columns
@@ -153,4 +154,33 @@ def test_a_crash_or_a_schema_change_during_a_build_leaves_no_copy(tmp_path, run_
         assert writer.has_copy() and await writer.scan(SUM) == [(300, 300)]
 
     monkeypatch.setattr(copy_keeper, "_STEP_BYTES", 1)
+    with_run_world(tmp_path, run_checkpoints, work)
+
+
+def test_a_comparison_gives_way_to_a_schema_change(tmp_path, run_checkpoints, monkeypatch):
+    endless = "SELECT count(*) FROM {0}, range(10000000000000) r WHERE hash(id + r.range) = 1".format
+    monkeypatch.setattr(copy_keeper, "_write_checksum_query", lambda table: endless(table.physical_name))
+
+    async def work(world):
+        writer = await world.add_writer()
+        dropping = asyncio.create_task(writer.engine.copy_keeper.begin_drop(writer.get_table(), Absence.WRITTEN))
+        await until(lambda: any(one.list_tables() for one in writer.engine.transactions))
+        await writer.run("ALTER TABLE t ADD c INT")
+        assert not await dropping and writer.has_copy()
+
+    with_run_world(tmp_path, run_checkpoints, work)
+
+
+def test_an_instant_alter_reads_few_rows_of_a_table_without_a_copy(tmp_path, run_checkpoints):
+    async def work(world):
+        writer = await world.add_writer()
+        await writer.run("CREATE TABLE big (id INT AUTO_INCREMENT PRIMARY KEY, s CHAR(200))")
+        await writer.run("INSERT INTO big SELECT 1 + a.id * 300 + b.id, REPEAT('x', 200) FROM t a, t b")
+        await writer.run("DELETE FROM big WHERE id = 90000")
+        await writer.drop_copy("big")
+        rows = writer.engine.run_scans.rows
+        await writer.run("ALTER TABLE big ADD c INT, AUTO_INCREMENT = 1", "INSERT INTO big (c) VALUES (1)")
+        assert writer.engine.run_scans.rows - rows < 90_000
+        assert await writer.fetch("SELECT MAX(id) FROM big") == [(90_000,)]
+
     with_run_world(tmp_path, run_checkpoints, work)

@@ -202,7 +202,7 @@ class _Alteration:
         restarts = option is not None and (option < counters.peek(table) or counters.was_lowered(table))
         is_redefined = needs_new_id(altered) or (restarts and table.auto_increment_column is not None)
         has_row_work = is_redefined or spec.force_rebuild or would_mysql_copy(run, altered)
-        row_count = await batches.count_rows(run, table) if has_row_work else 0
+        row_count = await batches.estimate_rows(run, table) if has_row_work else 0
         is_large = row_count > batches.BATCH_ROWS
         blocks = must_block_writes(altered) or spec.blocks_writes or self._turn.has_table
         if blocks or not is_large:

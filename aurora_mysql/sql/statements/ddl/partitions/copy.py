@@ -126,7 +126,7 @@ async def try_copy_partitions(run: DdlRun, turn: AlterTurn, table: Table, action
             await other_turn.lock_table()
             plan_exchange(run, table, action)  # a new foreign key may reference the other table
             await _take_other_rows(run, split, receiver, condition)
-        await process_rows(run, turn, split, await batches.count_rows(run, table))
+        await process_rows(run, turn, split, await batches.estimate_rows(run, table))
         await _commit(run, copies)
     return True
 

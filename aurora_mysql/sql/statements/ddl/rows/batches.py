@@ -20,6 +20,7 @@ from aurora_mysql.engine.rows.duckdb_values import fetch_all
 from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_cursor
 from aurora_mysql.engine.transaction.run_reads import query_committed
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.unique_values import find_highest_stored
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import KeyValues, Row
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
@@ -72,10 +73,28 @@ async def is_unwritten(run: DdlRun, table: Table) -> bool:
     return table.storage_name in run.engine.column_store.unwritten
 
 
-async def count_rows(run: DdlRun, table: Table) -> int:
+async def count_rows(run: DdlRun, table: Table, limit: int | None = None) -> int:
+    """Count the table's rows, but no more than `limit`."""
     if await is_unwritten(run, table):
         return 0
-    return int((await query(run, table, f"SELECT count(*) FROM {table.physical_name}"))[0][0])
+    source = table.physical_name if limit is None else f"(SELECT 1 FROM {table.physical_name} LIMIT {limit})"
+    return int((await query(run, table, f"SELECT count(*) FROM {source}"))[0][0])
+
+
+async def estimate_rows(run: DdlRun, table: Table) -> int:
+    """Return a number of rows that is exact up to `BATCH_ROWS`. Only a columnar copy can count more of them quickly."""
+    if not run.engine.columnar_copies.lacks(table):
+        return await count_rows(run, table)
+    rows = await count_rows(run, table, BATCH_ROWS + 1)
+    return rows if rows <= BATCH_ROWS else max(rows, run.engine.column_store.uncopied.get(table.storage_name, 0))
+
+
+async def find_indexed_maximum(run: DdlRun, table: Table, name: str) -> float | None:
+    """Return the highest value of a numeric column, or 0, if that saves a scan of the runs."""
+    if not run.engine.columnar_copies.lacks(table):
+        return None
+    with begin_reading(run) as tx:
+        return await find_highest_stored(tx, table, name, None)
 
 
 def count_batch_rows(run: DdlRun, table: Table) -> int:

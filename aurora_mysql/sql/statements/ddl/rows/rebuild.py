@@ -16,7 +16,7 @@ import duckdb
 import pyarrow as pa
 
 from aurora_mysql.catalog.duckdb_schema import create_table_statements, drop_table_statements, key_collations, quote
-from aurora_mysql.catalog.model import HIDDEN_KEY, Index, Table
+from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Index, Table
 from aurora_mysql.engine.change_log import NetRows
 from aurora_mysql.engine.rows.changes import insertion
 from aurora_mysql.engine.rowstore.load_policy import Coverage
@@ -167,16 +167,23 @@ class Validation:
         await self._refuse_orphans()
         statements: list[str] = []
         if self._is_redefined:
-            if await batches.count_rows(run, self.old):
+            if await batches.count_rows(run, self.old, 1):
                 self._converter.refuse_implicit_defaults()
             new, statements = alter_in_place(self._assign_id(table_id), altered, self._converter.get_added_value)
         if self._is_redefined or altered.auto_increment is not None:
-            counted, highest = new.auto_increment_column or new.column(HIDDEN_KEY), 0
-            if counted is not None and not await batches.is_unwritten(run, self.old):
-                sql = f"SELECT max({quote(counted.name)}) FROM {self._get_relation()}"
-                ((highest,),) = await batches.query(run, self.old, sql)
-            new = replace(new, auto_increment=self._converter.compute_counter(round(highest or 0)))
+            highest = await self._find_highest(new.auto_increment_column or new.column(HIDDEN_KEY))
+            new = replace(new, auto_increment=self._converter.compute_counter(round(highest)))
         return Outcome(new, statements)
+
+    async def _find_highest(self, counted: Column | None) -> float:
+        run = self._run
+        if counted is None or await batches.is_unwritten(run, self.old):
+            return 0
+        origin = self._altered.find_origin(counted.name)
+        if origin is None or (highest := await batches.find_indexed_maximum(run, self.old, origin.name)) is None:
+            sql = f"SELECT max({quote(counted.name)}) FROM {self._get_relation()}"
+            ((highest,),) = await batches.query(run, self.old, sql)
+        return highest or 0
 
     async def _refuse_orphans(self) -> None:
         run = self._run

@@ -21,13 +21,13 @@ async def refuse_unrepeatable_defaults(run: DdlRun, altered: AlteredTable) -> No
     for position in list_computed_defaults(altered):
         column = altered.table.columns[position]
         varies = any(_may_differ_on_replica(*call) for call in analyze_expression(column.default or "").calls)
-        if varies and await batches.count_rows(run, altered.old):
+        if varies and await batches.count_rows(run, altered.old, 1):
             raise mysql_error(ER.BINLOG_UNSAFE_SYSTEM_FUNCTION, column.name)
 
 
 async def refuse_unordered_numbering(run: DdlRun, old: Table) -> None:
     """Raise 1674 for a replicated statement that numbers rows without a key, whose order on the source is unknown."""
-    if HIDDEN_KEY in old.position and await batches.count_rows(run, old) > 1:
+    if HIDDEN_KEY in old.position and await batches.count_rows(run, old, 2) > 1:
         reason = f"Statement is unsafe because the source may have numbered the rows of '{old.name}' in another order"
         raise MySQLError(ER.BINLOG_UNSAFE_SYSTEM_FUNCTION, "HY000", reason)
 
