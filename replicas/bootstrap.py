@@ -232,8 +232,11 @@ def _open_file(directory: Path, source: _Source, store: CheckpointStore, options
 
 
 def _read_metadata(source: _Source, store: CheckpointStore) -> bytes | None:
-    checkpoint = source.checkpoint
-    return store.read_metadata(checkpoint) if checkpoint is not None and checkpoint.has_only_runs else None
+    if (checkpoint := source.checkpoint) is None or not checkpoint.has_only_runs:
+        return None
+    metadata = store.read_metadata(checkpoint)
+    log.info("restored the checkpoint at LSN %d, whose runs are fetched later", checkpoint.lsn)
+    return metadata
 
 
 def _start_from(file: BlockFile, checkpoint: Checkpoint, store: CheckpointStore, *, is_lazy: bool) -> None:

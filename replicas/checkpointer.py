@@ -60,7 +60,7 @@ class Checkpointer:
         self._run_checkpoints = RunCheckpoints(engine, shared, read_redo) if shared and read_redo else None
         if read_redo is None and engine.columnar_copies.may_drop:
             # This is the first checkpoint of a new volume. The engine gets no commits, so the runs need no redo.
-            self._run_checkpoints = RunCheckpoints(engine, SharedFiles(store), lambda *_: ())
+            self._run_checkpoints = RunCheckpoints(engine, SharedFiles(store, is_required=True), lambda *_: ())
         self._engine, self._store, self._file = engine, store, engine.column_store.file
         self._lock, self._threads = asyncio.Lock(), ThreadPool(2, "checkpoint")
         self._next_proof_s, self._failures, self._is_suspect = 0.0, 0, False
@@ -197,7 +197,7 @@ class Checkpointer:
             marker.unlink(missing_ok=True)
 
     async def _publish_runs(self, runs: RunCheckpoints, needs_proof: bool) -> None:
-        store, began_s = self._store, time.monotonic()
+        store, began_s, is_first = self._store, time.monotonic(), not runs.is_required
         async with self._pinning(partial(runs.upload, *await runs.export())) as new:
             base = await asyncio.to_thread(store.find_newest, lambda one: one.is_verified and one.has_only_runs)
             is_proved = base is None or self._should_prove_now(new, base, needs_proof)
@@ -205,6 +205,8 @@ class Checkpointer:
             new = dataclasses.replace(new, created_us=time.time_ns() // 1000, proved=is_proved, checked=not is_proved)
             runs.record_checkpoint(new)
             await asyncio.to_thread(store.publish, new)
+        if is_first:
+            log.info("the checkpoints are runs from now on")
         self._engine.copy_keeper.allow_drops()
         added = len(set(new.all_chunks).difference(() if base is None else base.all_chunks))
         _log_checkpoint(new, added, began_s)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import time
 from contextlib import ExitStack
 from dataclasses import replace
@@ -18,6 +19,8 @@ from aurora_mysql.storage.chunks.codec import CHUNK_BYTES
 from aurora_mysql.util.formats import Format
 from replicas.run_publisher import upload_runs
 from replicas.shared_runs import ReadRedo
+
+log = logging.getLogger(__name__)
 
 #: A checkpoint waits this long for the row store's loads and large commits, and as long again for missing tables.
 _EXPORT_WAIT_S = 30.0
@@ -60,6 +63,9 @@ class RunCheckpoints:
         store, metadata = self._store, state.metadata
         if store.location.is_bucket:
             store.location.bucket.check_owner(store.cluster_id)
+        if not self.is_required:
+            self._shared.check_room(export.files)
+            log.info("storing the first checkpoint of runs")
         has_loss = store.loss_marker.is_set()
         try:
             runs = upload_runs(self._shared, export, self._read_redo, state.lsn, pins, is_required=True)

@@ -22,6 +22,7 @@ import msgpack
 import pyarrow as pa
 
 from aurora_mysql.backup.history import BackupHistory, RestorePoint
+from aurora_mysql.backup.restored_runs import restore_runs
 from aurora_mysql.backup.table_filter import SkippedRowsError, select_tables
 from aurora_mysql.catalog.duckdb_schema import name_delta_tables, quote
 from aurora_mysql.catalog.model import Catalog, Table
@@ -54,8 +55,6 @@ from aurora_mysql.util.formats import Formats
 from aurora_mysql.util.private_files import keep_files_private
 from aurora_mysql.util.redaction import redact, redacted_traceback
 from aurora_mysql.util.unused_packages import hide_pandas
-from replicas.replay import ingest_records
-from replicas.stored_runs import open_stored_runs, require_all_tables
 
 #: Each batch scans the keys of the tables in which it replaces rows.
 _BATCH_COMMITS = 50_000
@@ -106,10 +105,7 @@ async def _copy_from_runs(
     state: RestorePoint, directory: Path, options: EngineOptions, storage_names: Collection[str] | None
 ) -> Path:
     """Apply the redo to the runs, and return a DuckDB file with copies of the tables."""
-    async with open_stored_runs(state.store, state.base, directory, options, bootstrap) as engine:
-        await ingest_records(engine, state.records())
-        require_all_tables(engine)
-        await engine.apply_queue.wait(engine.visible_lsn)  # a build would store the pending commits as a delta
+    async with restore_runs(state, directory, options) as engine:
         try:
             for table in engine.catalog.tables.values():
                 if storage_names is None or table.storage_name in storage_names:

@@ -1,17 +1,18 @@
 """Drops and builds an instance's columnar copies, as `copy_policy.py` decides.
 
 Once the cluster may use `Format.RUN_CHECKPOINTS`, the row store gets every table, and each is compared with its copy.
-Copies are dropped only after a checkpoint of that format exists, and each after another comparison.
+Copies are dropped only after a checkpoint of that format exists, and usually after another comparison.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
+import math
 import shutil
 import time
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from functools import partial
 
@@ -23,7 +24,7 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.core._native import Transaction as NativeTransaction
 from aurora_mysql.engine.client_session import ClientSession, NoSession
 from aurora_mysql.engine.columnstore.applier import Applier
-from aurora_mysql.engine.copy_policy import Absence, choose_dropped
+from aurora_mysql.engine.copy_policy import Absence, choose_dropped, is_pinned
 from aurora_mysql.engine.locks.report import list_waits
 from aurora_mysql.engine.rowstore.store_file import NEWEST, measure_reserve
 from aurora_mysql.engine.state import EngineState
@@ -53,14 +54,14 @@ class CopyKeeper:
     """Belongs to the event loop, and changes one copy at a time.
 
     Attributes:
-        uncompared: the storage names of the tables that must be compared before the first checkpoint of runs.
-        pinned: the names of the tables that keep their copies, as pairs of a database and a table.
+        uncompared: the storage names of the tables whose copies this process has found, and not yet compared.
+        get_pinned: returns the value of `aurora_pinned_tables`.
     """
 
     def __init__(self, engine: EngineState, applier: Applier) -> None:
         self._engine, self._applier, self._copies = engine, applier, engine.columnar_copies
         self.uncompared: set[str] = set()
-        self.pinned: Collection[tuple[str, str]] = ()
+        self.get_pinned: Callable[[], str] = str
         #: That of the last transaction.
         self._session = NoSession()
         self._leaving: dict[str, Table] = {}
@@ -83,8 +84,11 @@ class CopyKeeper:
 
     def allow_drops(self) -> None:
         """Record that the cluster has a checkpoint of runs."""
-        self._engine.row_store.hold_all()
-        self._copies.may_drop, self.uncompared = True, set()
+        if not self._engine.row_store.file.holds_all:
+            self._hold_all()
+        self._copies.may_drop = True
+        if (shared := self._engine.row_store.file.shared) is not None:
+            shared.is_required = True
         keeps_copies = self._engine.options.keeps_columnar_copies
         # The runs keep only one of the rows that share a key, so ALTER TABLE must know from the start which it reads.
         self._applier.starts_uncopied = lambda table: table.is_rebuild or not keeps_copies
@@ -92,6 +96,7 @@ class CopyKeeper:
     def _hold_all(self) -> None:
         self._engine.row_store.hold_all()
         self.uncompared = {table.storage_name for table in self._engine.catalog.tables_by_id.values()}
+        self.uncompared -= self._engine.column_store.uncopied.keys()
 
     def _is_format_active(self) -> bool:
         try:
@@ -114,7 +119,7 @@ class CopyKeeper:
             engine = self._engine
             if not engine.row_store.file.holds_all and await asyncio.to_thread(self._is_format_active):
                 self._hold_all()
-            if self.uncompared:
+            if self.uncompared and not self._copies.may_drop:
                 await self._compare_all()
             if self._copies.may_drop:
                 self._copies.follow_catalog(engine.catalog.tables_by_id.values())
@@ -136,29 +141,34 @@ class CopyKeeper:
         for name, table in self._list_tables().items():
             stored = self._engine.row_store.table(table.id)
             is_due = name in self.uncompared and time.monotonic() >= self._copies.get_use(table).retry_at_s
-            if is_due and stored is not None and stored.is_loaded and await self._has_equal_rows(table):
-                self.uncompared.discard(name)
+            if is_due and stored is not None and stored.is_loaded:
+                await self._has_equal_rows(table)
 
     async def _follow_policy(self) -> None:
         copies, now_s, tables = self._copies, time.monotonic(), self._list_tables()
         rows = self._applier.indexes.rows | dict(self._engine.column_store.uncopied)
         sizes = {name: self._applier.widths.estimate_bytes(name, rows.get(name, 0)) for name in tables}
-        pinned = {name for name, table in tables.items() if (table.database, table.name) in self.pinned}
+        patterns = self.get_pinned()
+        pinned = {name for name, table in tables.items() if is_pinned(f"{table.database}.{table.name}", patterns)}
         kept = {name: (copies.get_use(table), sizes[name]) for name, table in tables.items() if not copies.lacks(table)}
         limit_bytes = await asyncio.to_thread(self._measure_limit)
-        limit_bytes -= sum([kept.pop(name)[1] for name in pinned & kept.keys()])
+        kept_pinned = {name: kept.pop(name) for name in pinned & kept.keys()}
+        await self._begin_drops(tables, choose_dropped(kept_pinned, limit_bytes, 0, now_s) or (), Absence.NO_ROOM)
+        limit_bytes = max(limit_bytes - sum([size_bytes for _, size_bytes in kept_pinned.values()]), 0)
         unused = [name for name, (use, _) in kept.items() if use.is_unused(rows.get(name, 0), now_s)]
         for name in await self._begin_drops(tables, unused, Absence.WRITTEN):
             del kept[name]
         await self._begin_drops(tables, choose_dropped(kept, limit_bytes, 0, now_s) or (), Absence.NO_ROOM)
         await self._drop_unread()
-        for name in sorted(tables.keys() & self._engine.column_store.uncopied.keys(), key=sizes.__getitem__):
+        uncopied = tables.keys() & self._engine.column_store.uncopied.keys()
+        for name in sorted(uncopied, key=lambda name: (name not in pinned, sizes[name])):
             use = copies.get_use(tables[name])
             is_wanted = self._engine.options.keeps_columnar_copies and use.is_wanted(rows.get(name, 0))
             if not (is_wanted or name in pinned) or now_s < use.retry_at_s:
                 continue
             kept = {other: one for other, one in kept.items() if not copies.lacks(tables[other])}
-            if (dropped := choose_dropped(kept, limit_bytes, max(sizes[name], 1), now_s)) is None:
+            dropped = choose_dropped(kept, limit_bytes, max(sizes[name], 1), math.inf if name in pinned else now_s)
+            if dropped is None:
                 use.absence = Absence.NO_ROOM
             elif dropped:
                 await self._begin_drops(tables, dropped, Absence.NO_ROOM)
@@ -183,8 +193,11 @@ class CopyKeeper:
 
     async def begin_drop(self, table: Table, reason: Absence) -> bool:
         """Send further statements to the runs if those have the copy's rows. A later review drops the copy."""
-        is_scanned = table.id not in self._engine.irregular_values.unscanned
-        if not (is_scanned and await self._has_equal_rows(table) and self._serves_all_views(table)):
+        if table.id in self._engine.irregular_values.unscanned:
+            return False
+        # A table that outgrows the disk would keep growing during the comparison.
+        is_trusted = reason is Absence.NO_ROOM and table.storage_name not in self.uncompared
+        if not ((is_trusted or await self._has_equal_rows(table)) and self._serves_all_views(table)):
             return False
         self._copies.changing.add(table.storage_name)
         self._copies.get_use(table).record_drop(reason)
@@ -247,7 +260,10 @@ class CopyKeeper:
         if sums[0] != sums[1]:
             log.error("the columnar copy and the runs of %s differ: run CHECK TABLE ... EXTENDED", _name(table))
             use.retry_at_s = time.monotonic() + _RETRY_AFTER_DIFFERENCE_S
-        return sums[0] == sums[1]
+            self.uncompared.add(table.storage_name)
+            return False
+        self.uncompared.discard(table.storage_name)
+        return True
 
     async def _yield_to_waiters(self, tx: Transaction) -> None:
         """End the transaction's query once a schema change waits for its metadata lock, and others behind that."""

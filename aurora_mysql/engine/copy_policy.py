@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum
+from fnmatch import fnmatchcase
 
 #: A table is written often once small commits have changed this many rows since its last scan.
 MANY_CHANGED_ROWS = 10_000
@@ -67,6 +68,11 @@ class CopyUse:
     def is_wanted(self, rows: int) -> bool:
         """Return True once scans have read most of the table. Those of a few key ranges need no copy."""
         return self.is_scanned and 2 * self.scanned_rows >= rows
+
+
+def is_pinned(name: str, patterns: str) -> bool:
+    """Return whether a list with commas has `database.table`. `*` stands for any text, and `?` for a character."""
+    return any(fnmatchcase(name, one.strip().replace("[", "[[]")) for one in patterns.split(",") if one)
 
 
 def choose_dropped(

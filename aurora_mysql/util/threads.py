@@ -32,12 +32,18 @@ async def create_on_thread[T](executor: Executor, create: Callable[[], T], close
     """Return the result of `create`, which runs on `executor`. If the caller is cancelled, `close` gets that result."""
     future = asyncio.get_running_loop().run_in_executor(executor, create)
     try:
-        return await asyncio.shield(future)
+        # `asyncio.shield` would log an error if `create` fails after the cancellation, as it does during a shutdown.
+        await asyncio.wait((future,))
+        return future.result()
     except asyncio.CancelledError:
 
         def close_unused(done: asyncio.Future[T]) -> None:
-            if not done.cancelled() and done.exception() is None:
+            if done.cancelled():
+                return
+            if (error := done.exception()) is None:
                 executor.submit(close, done.result())
+            else:
+                log.info("work that was cancelled has failed: %s", error)
 
         future.add_done_callback(close_unused)
         raise

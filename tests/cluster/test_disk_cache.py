@@ -85,6 +85,9 @@ def test_a_bucket_that_hangs_or_is_absent_affects_only_the_statements_that_need_
             def read_status(name):
                 return int(query(other, f"SHOW GLOBAL STATUS LIKE 'Aurora_{name}'")[0][1])
 
+            def is_reported():
+                return "instance-1 can't fetch rows from the chunk store" in str(cluster.status())
+
             def assert_error(number, run):
                 with pytest.raises(pymysql.MySQLError) as caught:
                     run()
@@ -111,6 +114,7 @@ def test_a_bucket_that_hangs_or_is_absent_affects_only_the_statements_that_need_
                 wait_for(lambda: read_status("row_store_fetches") > fetches, 30, "a request")
                 query(other, "UPDATE d.t SET s = 'new' WHERE id = 1")
                 assert query(other, lookup(1)) == [(3,)] and not waiting.done()
+                wait_for(is_reported, 30, "the health to name the hanging fetch", every_s=0.3)
                 query(other, f"KILL QUERY {session.thread_id()}")
                 assert_error(ER.QUERY_INTERRUPTED, lambda: waiting.result(20))
                 query(session, "SET max_execution_time = 100")
@@ -130,5 +134,6 @@ def test_a_bucket_that_hangs_or_is_absent_affects_only_the_statements_that_need_
                     return False
 
             wait_for(can_read_again, 10, "the blocks whose fetch has failed")
+            wait_for(lambda: not is_reported(), 30, "the end of the report", every_s=0.3)
             assert query(other, "CHECK TABLE d.t EXTENDED") == [("d.t", "check", "status", "OK")]
             assert "is discarded" not in cluster.logs()

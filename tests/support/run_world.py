@@ -97,9 +97,9 @@ class RunWorld:
     def __init__(self, path, stack, formats, root_key):
         self.path, self._stack, self.formats, self._root_key, self.volume = path, stack, formats, root_key, None
 
-    def open_store(self, formats=None):
-        formats = FixedFormats(formats or self.formats)
-        return CheckpointStore(self.path / "volume", "cluster", root=self._root_key, formats=formats, is_local=True)
+    def open_store(self, formats=None, path=None):
+        formats, volume = FixedFormats(formats or self.formats), (path or self.path) / "volume"
+        return CheckpointStore(volume, "cluster", root=self._root_key, formats=formats, is_local=True)
 
     async def add(self, name, formats=None, **options):
         """Start an instance. Only the first one commits."""
@@ -122,10 +122,11 @@ class RunWorld:
         await writer.checkpointer.take()
         return writer
 
-    async def restore(self, name="t", checkpoint=None, store=None):
+    async def restore(self, name="t", checkpoint=None, store=None, lsn=None):
         """Return the rows of a table in a file that is built from a checkpoint and the redo up to now."""
         store, path = store or self.open_store(), self.path / "restored.duckdb"
-        point = RestorePoint(store, self.volume.read, checkpoint or store.all()[0], self.volume.records[-1].lsn, None)
+        lsn = lsn or self.volume.records[-1].lsn
+        point = RestorePoint(store, self.volume.read, checkpoint or store.all()[0], lsn, None)
 
         def read():
             path.unlink(missing_ok=True)

@@ -22,12 +22,15 @@ from aurora_mysql.backup.parquet.layout import (
 )
 from aurora_mysql.backup.parquet.parts import encode_parts
 from aurora_mysql.backup.parquet.table_status import TableStatus, describe_table
+from aurora_mysql.backup.restored_runs import RestoredRuns
 from aurora_mysql.backup.times import format_instant
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.errors import ConfigError
 
 _MAX_LISTED_KEYS = 100_000
 _MAX_WARNING_CHARS = 1000
+
+type _Restored = RestoredFile | RestoredRuns
 
 
 class _TableInfo(TypedDict):
@@ -61,7 +64,7 @@ class Exporter:
             if len(keys) < _MAX_LISTED_KEYS:
                 return
 
-    def write_tables(self, restored: RestoredFile, time_us: int) -> Report:
+    def write_tables(self, restored: _Restored, time_us: int) -> Report:
         """Write the selected tables and then the list of contents. Return the last report."""
         only, report = self._job.only, self._report
         tables, unknown = select_tables(restored.catalog(), only)
@@ -80,7 +83,7 @@ class Exporter:
         report.warning, report.is_complete = "; ".join(self._warnings)[:_MAX_WARNING_CHARS], True
         return report
 
-    def _write_table(self, restored: RestoredFile, table: Table) -> _TableInfo:
+    def _write_table(self, restored: _Restored, table: Table) -> _TableInfo:
         columns, rows_before = self._plan_columns(restored, table), self._report.rows
         schema, keys = pa.schema([column.field for column in columns]), list[str]()
         bytes_before = self._report.data_bytes
@@ -100,7 +103,7 @@ class Exporter:
             "files": keys,
         }
 
-    def _plan_columns(self, restored: RestoredFile, table: Table) -> list[ExportedColumn]:
+    def _plan_columns(self, restored: _Restored, table: Table) -> list[ExportedColumn]:
         planned = []
         for column in table.user_columns:
             is_text = column.type.name in DATE_TYPES and restored.has_row(table, build_zero_date_condition(column))
@@ -111,7 +114,7 @@ class Exporter:
         return planned
 
     def _read_batches(
-        self, restored: RestoredFile, table: Table, columns: Sequence[ExportedColumn], schema: pa.Schema
+        self, restored: _Restored, table: Table, columns: Sequence[ExportedColumn], schema: pa.Schema
     ) -> Iterator[pa.RecordBatch]:
         for stored in restored.read_batches(table, [column.expression for column in columns]):
             arrays = [column.build_array(values) for column, values in zip(columns, stored.columns, strict=True)]

@@ -10,26 +10,23 @@ import signal
 import sys
 import threading
 import time
-from contextlib import closing
+from contextlib import ExitStack
 from pathlib import Path
 from typing import NoReturn
 
 import duckdb
 
-from aurora_mysql.backup.materialise import RestoredFile, prepare_replay_process
+from aurora_mysql.backup.materialise import prepare_replay_process
 from aurora_mysql.backup.parquet.exporter import Exporter
 from aurora_mysql.backup.parquet.job import Job, Report
 from aurora_mysql.backup.parquet.launcher import remove_work_dir
 from aurora_mysql.backup.parquet.restore import restore_source
 from aurora_mysql.encryption.root_key import RootKey
-from aurora_mysql.errors import AuroraError, StorageError
+from aurora_mysql.errors import AuroraError, ChunkUnavailableError, StorageError
 from aurora_mysql.storage.object_client.client import use_long_retries
 from aurora_mysql.storage.object_client.failures import BucketError
 from aurora_mysql.util.redaction import redact, redacted_traceback
 
-#: An export runs beside the instances, and takes no more than this even if they may.
-_REPLAY_MEMORY_BYTES = 256 << 20
-_READ_MEMORY_BYTES = 128 << 20
 _REPORT_INTERVAL_S = 0.1
 _MAX_FAILURE_CHARS = 2000
 
@@ -55,15 +52,18 @@ class _Reporter:
 
 
 def _export(job: Job, root: RootKey | None, reporter: _Reporter) -> Report:
-    exporter, path = Exporter(job, reporter.send_progress), Path(job.work_dir) / "restored.duckdb"
+    exporter, directory = Exporter(job, reporter.send_progress), Path(job.work_dir)
     exporter.prepare_folder()
-    path.parent.mkdir(parents=True)
-    try:
-        time_us = restore_source(job.source, path, root, min(job.memory_bytes, _REPLAY_MEMORY_BYTES))
-    except StorageError as error:  # the copies on other machines may be restarting
-        return _describe_failure(error, root, is_transient=True)
-    with closing(RestoredFile(path, root, memory_bytes=min(job.memory_bytes, _READ_MEMORY_BYTES))) as restored:
-        return exporter.write_tables(restored, time_us)
+    directory.mkdir(parents=True)
+    with ExitStack() as stack:
+        try:
+            restored, time_us = stack.enter_context(restore_source(job.source, directory, root, job.memory_bytes))
+        except StorageError as error:  # the copies on other machines may be restarting
+            return _describe_failure(error, root, is_transient=True)
+        try:
+            return exporter.write_tables(restored, time_us)
+        except ChunkUnavailableError as error:
+            return _describe_failure(error, root, is_transient=True)
 
 
 def _describe_failure(error: Exception, root: RootKey | None, *, is_transient: bool = False) -> Report:

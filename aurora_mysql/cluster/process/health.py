@@ -149,6 +149,8 @@ def _find_faults(document: StatusDocument) -> Iterator[str]:
     yield from (f"{item['id']} is {item['state']}" for item in document["instances"] if item["state"] not in _SERVING)
     for item in document["instances"]:
         yield from (f"{item['id']}: {problem}" for problem in item.get("postgresql_problems", ()))
+        if (cache := item.get("row_store_cache")) and cache.get("is_failing"):
+            yield f"{item['id']} can't fetch rows from the chunk store"
     yield from _find_held_checkpoints(document)
     yield from _find_clock_faults(document)
     yield from _find_log_faults(document)

@@ -55,6 +55,7 @@ class DiskCacheReport(TypedDict):
     hit_percent: float | None
     fetches: int
     unmerged_runs: int
+    is_failing: NotRequired[bool]
 
 
 class UncopiedTable(TypedDict):

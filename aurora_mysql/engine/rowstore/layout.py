@@ -88,7 +88,7 @@ def _is_indexable(column: Column) -> bool:
 
 
 def _name_order(collation: str | None) -> str:
-    """Name the sort keys of a collation. A saved table is loaded again if it has them under another name."""
+    """Name the sort keys of a collation. A saved index is built again if it has them under another name."""
     return f"order in {collation}, version 2" if collation in LATIN1_ORDERS else f"order in {collation}"
 
 

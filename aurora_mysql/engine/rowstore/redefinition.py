@@ -53,6 +53,14 @@ def plan_redefinition(
     return Redefinition(layout, columns, indexes, added_query, rewrites)
 
 
+def plan_reopening(layout: StoreLayout, saved_names: Sequence[object]) -> Redefinition:
+    """Return how a table gets this release's keys, if another one has saved it with this result of `name_indexes`."""
+    names = layout.name_indexes()
+    indexes = [saved_names.index(name, 1) if name in saved_names[1:] else None for name in names[1:]]
+    rewrites = names[0] != saved_names[0] or not _can_build(layout, indexes)
+    return Redefinition(layout, list(range(len(layout.table.columns))), indexes, "", rewrites)
+
+
 def _can_build(layout: StoreLayout, indexes: Sequence[int | None]) -> bool:
     return all(old is not None or layout.can_compute_keys(number) for number, old in enumerate(indexes, 1))
 

@@ -6,7 +6,7 @@ import asyncio
 import logging
 import time
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from weakref import WeakKeyDictionary
 
@@ -25,6 +25,7 @@ from aurora_mysql.core._native import (
 )
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.rowstore.layout import StoreLayout
+from aurora_mysql.engine.rowstore.redefinition import Redefinition, plan_reopening
 from aurora_mysql.engine.rowstore.store_file import StoreFile
 from aurora_mysql.engine.rowstore.table_copy import TableCopy
 from aurora_mysql.engine.rowstore.workers import Workers
@@ -36,17 +37,19 @@ log = logging.getLogger(__name__)
 
 #: A save that a schema change has prevented is repeated after this time.
 _RETRY_S = 0.05
+_REPEATED_WORK = {False: "indexes are built", True: "rows are stored"}
 
 
 @dataclass(frozen=True, slots=True)
 class OpenedTable:
-    """A saved table. It has every commit before `next_lsn`."""
+    """A saved table. It has every commit before `next_lsn`. With a `rewrite`, its rows must first be stored again."""
 
     native: Table
     layout: StoreLayout
     next_lsn: Lsn
     rows: int
     changed_lsn: Lsn
+    rewrite: Redefinition | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,10 +133,17 @@ def _open_table(store: Store, saved: SavedTable) -> OpenedTable | None:
     except (StorageError, ValueError) as error:
         raise StoreError(f"another release has saved its tables: {error}") from None
     layout = StoreLayout(TableKeys(table), [Index("", tuple(map(IndexPart, columns))) for columns in prepared])
-    if msgpack.unpackb(_describe(layout))[1:] != msgpack.unpackb(description)[1:]:
-        log.info("%r is loaded again, because this release stores it differently", f"{table.database}.{table.name}")
+    (_, kinds, saved_names), width = msgpack.unpackb(description), len(table.columns)
+    name = f"{table.database}.{table.name}"
+    if kinds[:width] != layout.kinds[:width]:
+        log.warning("%r can't be opened, because this release stores its values differently", name)
         return None
-    return OpenedTable(store.open_table(saved, layout.schema), layout, next_lsn, rows, changed_lsn)
+    plan = plan_reopening(layout, [list(map(tuple, parts)) for parts in saved_names])
+    if plan.rewrites or None in plan.indexes:
+        log.info("this release has other keys for %r, so its %s again", name, _REPEATED_WORK[plan.rewrites])
+    native = store.open_table(saved, layout.schema, plan.indexes)
+    rewrite = replace(plan, indexes=list(range(1, len(layout.indexes)))) if plan.rewrites else None
+    return OpenedTable(native, layout, next_lsn, rows, changed_lsn, rewrite)
 
 
 def _capture(copy: TableCopy, installed_lsn: Lsn) -> OpenedTable:

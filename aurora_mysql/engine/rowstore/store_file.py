@@ -21,7 +21,7 @@ from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rowstore.shared_files import SharedFiles
 from aurora_mysql.errors import StorageError
 from aurora_mysql.storage.chunks.codec import codec_for
-from aurora_mysql.storage.chunks.run_files import attach_chunks
+from aurora_mysql.storage.chunks.run_files import FetchMonitor, attach_chunks
 from aurora_mysql.util import path_checks
 from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 from aurora_mysql.util.memory_files import create_memory_file
@@ -115,6 +115,7 @@ class StoreFile:
         self._directory, self._options, self._executor = directory, options, executor
         self.get_horizon_lsn, self.on_failure = get_horizon_lsn, on_failure
         self.store: Store | None = None
+        self.fetch_monitor = FetchMonitor()
         self.flush_bytes = min(options.row_store_bytes // 8, _MAX_FLUSH_BYTES)
         # Flushes that fall behind get larger, and so cheaper per row. They may use what the page cache leaves free.
         spare_bytes = options.row_store_bytes // 4
@@ -226,7 +227,7 @@ class StoreFile:
         cache_bytes = self._options.row_store_bytes * (1 if is_in_memory else 3) // 4
         store = open_store(file, self._options.root_key, cache_bytes)
         if self.shared is not None:
-            attach_chunks(store, self.shared.checkpoints.chunks)
+            attach_chunks(store, self.shared.checkpoints.chunks, self.fetch_monitor)
         if self.holds_all:
             store.keep_snapshots()
         return store

@@ -123,6 +123,7 @@ class SystemVariables:
             "aurora_duckdb_memory_limit": lambda: engine.options.memory_limit_bytes,
             "aurora_duckdb_threads": lambda: engine.options.duckdb_threads,
         }
+        engine.copy_keeper.get_pinned = lambda: str(self.global_value("aurora_pinned_tables"))
 
     def compute_with(self, name: str, compute: Callable[[], Value]) -> None:
         """Make clients read a variable from `compute`. :meth:`global_value` still returns the assigned value."""

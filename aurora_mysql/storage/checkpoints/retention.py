@@ -7,6 +7,7 @@ instant since that checkpoint can be restored. The empty database counts as a ch
 from __future__ import annotations
 
 import itertools
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
@@ -23,6 +24,8 @@ REPLAY_SHARE = 0.5
 
 #: The runs of all checkpoints may have this many times the chunks of the newest ones.
 _RUNS_FACTOR = 3
+#: Checkpoints of runs that only shorten a replay may add this many times the chunks of the largest, or a minimum.
+_EXTRA_FACTOR, _MIN_EXTRA_CHUNKS = 2, 1024
 
 _MIN_PROOF_INTERVAL_US, _MAX_PROOF_INTERVAL_US = 3600 * 10**6, 86_400 * 10**6
 
@@ -100,6 +103,36 @@ def choose_without_runs(checkpoints: Iterable[Checkpoint]) -> list[Checkpoint]:
         if position >= MIN_CHECKPOINTS and len(kept) > _RUNS_FACTOR * len(with_runs[0].run_chunks):
             return with_runs[position:]
     return []
+
+
+def choose_too_large(checkpoints: Iterable[Checkpoint]) -> set[Lsn]:
+    """Return the complete checkpoints of runs that should go, because merges have given too many their own files.
+
+    The oldest stays, so the window doesn't change. The others go by the chunks that they free for each replayed record.
+    """
+    kept = sorted((one for one in checkpoints if one.has_only_runs), key=lambda one: one.lsn)
+    needed = {one.lsn for one in (*kept[:1], *kept[-MIN_CHECKPOINTS:], *[one for one in kept if one.proved][-1:])}
+    bits, users = {one.lsn: 1 << position for position, one in enumerate(kept)}, Counter[str]()
+    for one in kept:
+        users.update(dict.fromkeys(one.run_chunks, bits[one.lsn]))
+    needed_bits = sum(bits[lsn] for lsn in needed)
+    # This counts the extra chunks by the set of checkpoints that have them.
+    extra = Counter(mask for mask in users.values() if not mask & needed_bits)
+    limit, lsns = max([_MIN_EXTRA_CHUNKS, *(_EXTRA_FACTOR * len(one.run_chunks) for one in kept)]), list(bits)
+    while extra.total() > limit:
+        gaps = {lsn: lsns[at + 1] - lsns[at - 1] for at, lsn in enumerate(lsns) if lsn not in needed}
+        lsns.remove(dropped := max(gaps, key=lambda lsn: (extra[bits[lsn]] + 1) / gaps[lsn]))
+        for mask in [mask for mask in extra if mask & bits[dropped]]:
+            count = extra.pop(mask)
+            extra[mask ^ bits[dropped]] += count
+        del extra[0]
+    return set(bits).difference(lsns)
+
+
+def find_conversion(checkpoints: Iterable[Checkpoint]) -> set[Lsn]:
+    """Return the first checkpoint of runs if a DuckDB file precedes it. Later states may not fit into such a file."""
+    pairs = itertools.pairwise(sorted(checkpoints, key=lambda one: one.lsn))
+    return {one.lsn for earlier, one in pairs if one.has_only_runs and not earlier.has_only_runs}
 
 
 def is_proof_due(newest: Checkpoint, proved: Checkpoint | None, now_us: int, window_us: int) -> bool:

@@ -10,12 +10,12 @@ import errno
 import logging
 import os
 import shutil
-from collections.abc import Iterator, Sized
+from collections.abc import Iterable, Iterator, Sized
 from pathlib import Path
 from typing import Protocol
 
 from aurora_mysql.network.roster import ZONE_QUORUM
-from aurora_mysql.storage.chunks.codec import is_part
+from aurora_mysql.storage.chunks.codec import is_optional_part
 from aurora_mysql.util import path_checks
 from aurora_mysql.util.durable_files import sync_directory, write_durably
 
@@ -27,7 +27,7 @@ ARCHIVE_PREFIX = "redo"
 BACKUP_PREFIXES = ("checkpoints", "snapshots", ARCHIVE_PREFIX, "chunks")
 #: An empty object with this suffix says that the object without it was read, and was damaged.
 DAMAGED_SUFFIX = ".damaged"
-#: Archived redo and runs leave this share of a disk free, up to the maximum, so that they never stop its commits.
+#: Archived redo and optional runs leave this share of a disk free, up to the maximum, so that its commits continue.
 _RESERVED_SHARE, _MAX_RESERVED_BYTES = 0.1, 8 << 30
 
 
@@ -104,6 +104,17 @@ class LocalBlobStore:
     def __str__(self) -> str:
         return str(self._root)
 
+    @staticmethod
+    def measure_shortage(stores: Iterable[BlobStore], size_bytes: int) -> int:
+        """Return how much a disk lacks for optional runs of this size in each local store. Raises OSError."""
+        roots = [one._root for one in stores if isinstance(one, LocalBlobStore) and path_checks.exists(one._root)]
+        devices, shortages = [root.stat().st_dev for root in roots], [0]
+        for root, device in zip(roots, devices, strict=True):
+            usage = shutil.disk_usage(root)
+            room_bytes = usage.free - 2 * round(compute_archive_reserve(usage.total))
+            shortages.append(devices.count(device) * size_bytes - room_bytes)
+        return max(shortages)
+
     def read(self, name: str) -> bytes | None:
         try:
             return (self._root / name).read_bytes()
@@ -121,11 +132,11 @@ class LocalBlobStore:
         return path_checks.exists(self._root / name)
 
     def write(self, name: str, data: bytes) -> None:
-        if name.startswith(f"{ARCHIVE_PREFIX}/") or is_part(data):
+        if name.startswith(f"{ARCHIVE_PREFIX}/") or is_optional_part(data):
             self._root.mkdir(parents=True, exist_ok=True)
             usage = shutil.disk_usage(self._root)
-            # Runs can be built again, so they also leave room for the archive.
-            if usage.free - len(data) < (1 + is_part(data)) * compute_archive_reserve(usage.total):
+            # Runs that can be built again also leave room for the archive.
+            if usage.free - len(data) < (1 + is_optional_part(data)) * compute_archive_reserve(usage.total):
                 raise OSError(errno.ENOSPC, "the disk's reserve is reached", str(self._root))
         write_durably(self._root / name, data)
 

@@ -27,6 +27,8 @@ NAME_BYTES = 20
 #: A *part* of a run's file is compressed and sealed already, so it follows its head as it is. It is read by range.
 _PART_MAGIC = b"ARP1"
 PART_OFFSET = _HEAD.size
+#: This flag in the head marks a part whose rows have no other form.
+_REQUIRED = 1
 
 
 class ChunkCodec(Protocol):
@@ -97,12 +99,12 @@ def name_part(file_name: str, number: int) -> str:
     return f"{file_name}{number:08x}"
 
 
-def pack_part(data: bytes, name: str) -> bytes:
-    return _HEAD.pack(_PART_MAGIC, FORMAT_VERSION, 0, _outer_digest(name, data)) + data
+def pack_part(data: bytes, name: str, *, is_required: bool) -> bytes:
+    return _HEAD.pack(_PART_MAGIC, FORMAT_VERSION, _REQUIRED * is_required, _outer_digest(name, data)) + data
 
 
-def is_part(packed: bytes) -> bool:
-    return packed[:4] == _PART_MAGIC
+def is_optional_part(packed: bytes) -> bool:
+    return packed[:4] == _PART_MAGIC and len(packed) >= _HEAD.size and not _HEAD.unpack_from(packed)[2] & _REQUIRED
 
 
 def is_intact(packed: bytes, name: str) -> bool:

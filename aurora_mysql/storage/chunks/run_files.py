@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import base64
+import math
 import sys
-from collections.abc import Callable
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 
 from aurora_mysql.core._native import FetchError, Store, StoreError
@@ -16,14 +19,44 @@ from aurora_mysql.util.memory_files import create_memory_file
 
 _CACHE_BYTES = 8 << 20
 _PARTS_PER_WRITE = 16
+#: A fetch hangs after the first time. A failure is reported for the second, unless a later fetch succeeds.
+_HANG_S, _REPORTED_S = 5.0, 10.0
 
 
-def attach_chunks(store: Store, chunks: ChunkStore) -> None:
+class FetchMonitor:
+    """Notices that fetches fail or hang. Any thread may use it."""
+
+    def __init__(self) -> None:
+        self._began_s: dict[object, float] = {}
+        self._failed_s = -math.inf
+
+    @contextmanager
+    def watch(self) -> Iterator[None]:
+        self._began_s[fetch := object()] = time.monotonic()
+        try:
+            yield
+            self._failed_s = -math.inf
+        except ChunkUnavailableError:
+            self._failed_s = time.monotonic()
+            raise
+        finally:
+            del self._began_s[fetch]
+
+    @property
+    def is_failing(self) -> bool:
+        now_s = time.monotonic()
+        is_hanging = now_s - min(self._began_s.copy().values(), default=now_s) >= _HANG_S
+        return is_hanging or now_s - self._failed_s < _REPORTED_S
+
+
+def attach_chunks(store: Store, chunks: ChunkStore, monitor: FetchMonitor | None = None) -> None:
     """Let `store` read the files that are not on its disk."""
+    watch = nullcontext if monitor is None else monitor.watch
 
     def read(name: str, part: int, offset: int, size_bytes: int, is_checked: bool) -> bytes:
         try:
-            return chunks.read_part(name_part(name, part), offset, size_bytes, is_checked=is_checked)
+            with watch():
+                return chunks.read_part(name_part(name, part), offset, size_bytes, is_checked=is_checked)
         except ChunkUnavailableError:
             raise
         except StorageError as error:
@@ -46,7 +79,7 @@ def reseal_runs(
         names.append(name_part(name, part))
         unwritten.append((names[-1], data))
         if len(unwritten) >= _PARTS_PER_WRITE:
-            target.put_parts(unwritten)
+            target.put_parts(unwritten, is_required=True)
             unwritten.clear()
         progress(1)
 
@@ -57,5 +90,5 @@ def reseal_runs(
         root = store.reseal_shared(base64.b64decode(runs.root), target.codec.run_secret, write)
     except (StoreError, FetchError) as error:
         raise StorageError(f"the runs can't be copied: {error}") from None
-    target.put_parts(unwritten)
+    target.put_parts(unwritten, is_required=True)
     return replace(runs, root=base64.b64encode(root).decode(), parts=tuple(names))

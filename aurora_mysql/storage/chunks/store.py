@@ -88,9 +88,10 @@ class ChunkStore:
         self._store(name, lambda: self.codec.pack(data, name))
         return name
 
-    def put_parts(self, parts: Iterable[tuple[str, bytes]]) -> None:
-        """Store parts of the runs' files under their names. Raises like :meth:`put`."""
-        list(self._map_ordered(lambda part: self._store(part[0], partial(pack_part, part[1], part[0])), parts))
+    def put_parts(self, parts: Iterable[tuple[str, bytes]], *, is_required: bool) -> None:
+        """Store parts of the runs' files. Only required ones may take a disk's reserve. Raises like :meth:`put`."""
+        pack = partial(pack_part, is_required=is_required)
+        list(self._map_ordered(lambda part: self._store(part[0], partial(pack, part[1], part[0])), parts))
 
     def read_part(self, name: str, offset: int, size_bytes: int, *, is_checked: bool) -> bytes:
         """Return a range of a part. Raises like :meth:`get`.

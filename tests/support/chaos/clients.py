@@ -54,6 +54,8 @@ class Clients:
         self._succeeded_s: dict[str, float] = {}
         self._last_errors: dict[str, str] = {}
         self._attempted_change = -1
+        #: All machines have the working tree.
+        self.is_upgraded = False
         self.counts: Counter[str] = Counter()
         self.errors: Counter[str] = Counter()
         #: Each client's first error of each number that no fault explains.
@@ -66,6 +68,8 @@ class Clients:
         jobs += [("audit_reader", "reader", partial(self._audit, is_current=False))] * 3
         jobs += [("audit_writer", "cluster", partial(self._audit, is_current=True))] * 2
         jobs.append(("schema", "cluster", self._change_schema))
+        if self._testbed.has_run_checkpoints:
+            jobs += [("compare", endpoint, self._compare_forms) for endpoint in ("cluster", "reader", "reader")]
         hosts = self._testbed.hosts
         with self._testbed.connect() as session:
             bank.create_tables(session)
@@ -182,6 +186,14 @@ class Clients:
             seen = state.positions
             self._count(self.counts, "checked reads of items" if read is reads[-1] else "checked reads")
             yield self._pause_s
+
+    def _compare_forms(self, session: pymysql.Connection) -> Iterator[float]:
+        tables = ["account", "progress", "bulk", "journal", *["item"] * self._history.has_items]
+        while True:
+            if self.is_upgraded:
+                has_copy = bank.compare_forms(session, self._rng.choice(tables))
+                self._count(self.counts, "tables with equal copies and runs" if has_copy else "tables without a copy")
+            yield 2.0
 
     def _change_schema(self, session: pymysql.Connection) -> Iterator[float]:
         # A waiting change blocks the transfers, and it may wait for a session of a paused machine.

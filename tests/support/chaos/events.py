@@ -43,6 +43,9 @@ class Events:
         }
         if history.has_items:
             self.kinds["merger killed"] = lambda *_: self._kill_merger()
+        if testbed.has_run_checkpoints:
+            self.kinds["row store lost"] = partial(self._lose_files, "row-store*")
+            self.kinds["DuckDB file lost"] = partial(self._lose_files, "*.duckdb*")
         if testbed.bucket is not None:
             server, proxy = testbed.bucket
             self.kinds["bucket slow"] = lambda *_: self._delay_bucket(proxy)
@@ -78,6 +81,14 @@ class Events:
     def _kill_instance(self, host: Host, instance: str) -> None:
         host.signal(signal.SIGKILL, instance)
         self._hold(can_commit=True)
+
+    def _lose_files(self, pattern: str, host: Host, instance: str) -> None:
+        host.signal(signal.SIGSTOP, instance)
+        paths = list((host.data_dir / "instances" / instance).glob(pattern))
+        assert paths, f"{instance} has no {pattern}"
+        for path in paths:
+            path.unlink()
+        self._kill_instance(host, instance)
 
     def _kill_merger(self) -> None:
         """Kill the instance that merges the shared runs, during one of its checkpoints or soon after it."""

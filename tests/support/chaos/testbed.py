@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import json
 import os
 import re
 import shutil
@@ -12,11 +13,12 @@ from contextlib import ExitStack, closing
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pymysql
 from pymysql.constants import ER
 
-from aurora_mysql.util.formats import READABLE_FORMATS, ClusterFormats
+from aurora_mysql.util.formats import PREVIEW_VARIABLE, READABLE_FORMATS, Format
 from replicas.checkpointer import IN_PROGRESS_MARKER
 from tests.support.cluster import PASSWORD, ROOT, create_encryption_config, wait_for
 from tests.support.installation import install
@@ -64,9 +66,13 @@ class Testbed:
         has_own_disks: bool = True,
         has_bucket: bool = False,
         has_small_cache: bool = False,
+        has_run_checkpoints: bool = False,
     ) -> None:
         self.directory = directory
         self.timeout_s = timeout_s
+        self.has_run_checkpoints = has_run_checkpoints
+        if has_run_checkpoints:
+            stack.enter_context(patch.dict(os.environ, {PREVIEW_VARIABLE: Format.RUN_CHECKPOINTS.value}))
         #: The further errors that the current fault may cause, until all clients work again.
         self.fault_errors: set[int] = set()
         self.working_tree = _copy_working_tree(directory / "working-tree")
@@ -154,8 +160,15 @@ class Testbed:
         return next(((host, path.parent.name) for host, path in markers), None)
 
     def check_upgraded(self) -> None:
-        formats = [ClusterFormats(host.data_dir) for host in self.hosts]
-        wait_for(lambda: all(one.read().active == READABLE_FORMATS for one in formats), self.timeout_s, "new formats")
+        names = READABLE_FORMATS | ({Format.RUN_CHECKPOINTS.value} if self.has_run_checkpoints else set())
+
+        def is_active(host: Host) -> bool:
+            return names == set(json.loads((host.data_dir / "cluster.json").read_text()).get("active_formats", ()))
+
+        wait_for(lambda: all(map(is_active, self.hosts)), self.timeout_s, "new formats")
+
+    def has_converted(self) -> bool:
+        return "the checkpoints are runs from now on" in self.fleet.logs()
 
     def fill_disk(self, host: Host) -> None:
         self.fault_errors = {ER.RECORD_FILE_FULL}

@@ -1,6 +1,7 @@
 """Test that the row store still reads a file of its current format as it did when that format was new.
 
 If this fails, raise FORMAT_VERSION in `runs/header.rs`. Then run this module as a program to write the file again.
+The runs of checkpoints must stay readable even so (tests/unit/replicas/test_stored_runs.py).
 """
 
 import datetime as dt

@@ -72,10 +72,39 @@ def test_a_written_table_loses_its_copy_and_a_scan_brings_it_back(tmp_path, run_
         scans = writer.engine.run_scans.count
         assert await writer.scan(SUM) == [(300, 600)] and writer.engine.run_scans.count == scans
 
-        keeper.pinned = {("d", "t")}
-        await writer.run("UPDATE t SET k = 3")
-        await keeper.review()
-        assert writer.has_copy() and copies.scanned_without_copy == []
+    with_run_world(tmp_path, run_checkpoints, work)
+
+
+@pytest.mark.parametrize(
+    ("patterns", "expected"),
+    [("", ""), ("d.t", "d.t"), (" e.* , d.t", "d.t e.t"), ("*", "d.t d.T d.[t] e.t"), ("d.[t]", "d.[t]"), ("t,d", "")],
+)
+def test_patterns_of_pinned_tables(patterns, expected):
+    names = ["d.t", "d.T", "d.[t]", "e.t"]
+    assert [name for name in names if copy_policy.is_pinned(name, patterns)] == expected.split()
+
+
+def test_a_pinned_table_has_its_copy_unless_it_alone_lacks_room(tmp_path, run_checkpoints, monkeypatch):
+    async def work(world):
+        writer = await world.add_writer()
+        keeper, sizes = writer.engine.copy_keeper, writer.engine.copy_keeper._applier.widths
+        monkeypatch.setattr(type(sizes), "estimate_bytes", lambda *_: 1000)
+
+        async def list_copies(limit_bytes):
+            monkeypatch.setattr(keeper, "_measure_limit", lambda: limit_bytes)
+            await writer.settle()
+            for _ in range(3):
+                await keeper.review()
+            return [name for name in "tu" if writer.has_copy(name)]
+
+        await writer.drop_copy()
+        await writer.run("CREATE TABLE u (a INT)", "INSERT INTO u VALUES (1)")
+        assert await writer.scan("SELECT SUM(a) FROM u") == [(1,)] and await list_copies(1500) == ["u"]
+        await writer.run("SET GLOBAL aurora_pinned_tables = 'd.t'")
+        assert await list_copies(1500) == ["t"]
+        monkeypatch.setattr(CopyUse, "is_unused", lambda *_: True)
+        assert await list_copies(1500) == ["t"]
+        assert await list_copies(900) == []
 
     with_run_world(tmp_path, run_checkpoints, work)
 

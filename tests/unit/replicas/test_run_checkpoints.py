@@ -102,6 +102,28 @@ def test_a_cluster_converts_only_after_both_forms_are_compared(tmp_path, run_che
     with_run_world(tmp_path, run_checkpoints, work)
 
 
+def test_only_the_conversion_leaves_the_reserve_of_the_disk_free(tmp_path, run_checkpoints, monkeypatch, caplog):
+    async def work(world):
+        writer, usage = await world.add("writer"), shutil.disk_usage(tmp_path)
+        await writer.run("CREATE TABLE t (id INT PRIMARY KEY, k INT, s TEXT, KEY (k))")
+        await writer.insert(0, 300)
+        await writer.checkpointer._publish(needs_proof=True)
+
+        async def take_with_free(size_bytes):
+            monkeypatch.setattr(shutil, "disk_usage", lambda _: usage._replace(total=10**10, free=size_bytes))
+            await writer.run("UPDATE t SET k = k + 1")
+            await writer.checkpointer.take()
+            return writer.checkpoints.all()[0].has_only_runs
+
+        await writer.insert(300, 600)
+        assert not await take_with_free(2 * 10**9 + 500_000) and "storing the first" not in caplog.text
+        assert "stay DuckDB files for now: both forms of the rows need" in caplog.text
+        assert await take_with_free(3 * 10**9) and await take_with_free(10**9)
+        assert [row[1] for row in await world.restore()] == [number % 7 + 3 for number in range(600)]
+
+    with_run_world(tmp_path, run_checkpoints, work)
+
+
 def test_a_checkpoint_that_lacks_a_table_is_not_published(tmp_path, run_checkpoints, monkeypatch):
     async def work(world):
         writer = await world.add_writer()

@@ -181,6 +181,7 @@ VARIABLES: dict[str, Variable] = {
     "aurora_columnar_copy": Variable(APPLIED, True),
     "aurora_memory_plans": Variable(APPLIED, True),
     "aurora_offload_reads": Variable(APPLIED, False),
+    "aurora_pinned_tables": Variable(APPLIED, "", "global"),
     "aurora_wide_decimals": Variable(APPLIED, False),
     "aurora_disable_hash_join": Variable(HARMLESS, False),
     "aurora_parallel_query": Variable(HARMLESS, False),

@@ -6,7 +6,14 @@ import itertools
 
 import pytest
 
-from aurora_mysql.storage.checkpoints.retention import RestorePoint, choose_retained, log_floor_lsn
+from aurora_mysql.storage.checkpoints.retention import (
+    RestorePoint,
+    choose_retained,
+    choose_too_large,
+    find_conversion,
+    log_floor_lsn,
+)
+from aurora_mysql.storage.chunks.manifest import Checkpoint, SharedRuns
 
 MINUTE_US = 60_000_000
 NOW = 10_000 * MINUTE_US
@@ -69,3 +76,29 @@ def test_checkpoints_thin_out_over_a_day() -> None:
 )
 def test_redo_limit_determines_the_floor_lsn(segments: list[tuple[int, int]], limit: int, floor: int) -> None:
     assert log_floor_lsn(segments, limit) == floor
+
+
+def with_base(lsn: int, base: object, *, chunks: int = 2000, proved: bool = False) -> Checkpoint:
+    runs = SharedRuns("", (f"own-{lsn}", *(f"{base}-{number}" for number in range(chunks))), has_all_tables=True)
+    return Checkpoint(lsn, 1, 1, "cluster", (), proved=proved, runs=runs)
+
+
+def test_checkpoints_with_their_own_runs_thin_out_evenly() -> None:
+    lsns = range(100, 2100, 100)
+    assert not choose_too_large(with_base(lsn, "shared") for lsn in lsns)
+    assert not choose_too_large(with_base(lsn, lsn, chunks=50) for lsn in lsns)
+    kept = sorted(set(lsns) - choose_too_large(with_base(lsn, lsn, proved=lsn <= 1700) for lsn in lsns))
+    assert len(kept) == 6 and {100, 1700, 1900, 2000} < set(kept)
+    assert max(later - earlier for earlier, later in itertools.pairwise(kept)) <= 800
+
+
+def test_checkpoints_that_share_a_base_go_until_that_is_freed() -> None:
+    checkpoints = [with_base(lsn, lsn // 3) for lsn in range(3, 30)]
+    dropped = choose_too_large(checkpoints)
+    assert len({one.lsn // 3 for one in checkpoints if one.lsn not in dropped}) in (3, 4)
+    assert dropped.isdisjoint({3, 28, 29})
+
+
+def test_the_first_checkpoint_of_runs_stays_as_long_as_an_earlier_file() -> None:
+    runs = [with_base(lsn, lsn, chunks=1) for lsn in (30, 20)]
+    assert find_conversion([*runs, Checkpoint(10, 1, 1, "cluster", ())]) == {20} and not find_conversion(runs)

@@ -20,6 +20,7 @@ use crate::runs::cold_disk::{CachedPages, ColdDisk};
 use crate::runs::disk::Disk;
 use crate::runs::objects::PART_BYTES;
 use crate::store;
+use crate::store::definition::Origin;
 
 #[pyclass(frozen)]
 pub struct SavedTable(store::save::SavedTable);
@@ -77,9 +78,20 @@ impl Store {
         Ok((volume, tables.into_iter().map(SavedTable).collect()))
     }
 
-    fn open_table(&self, py: Python, saved: &SavedTable, layout: Layout) -> PyResult<Table> {
+    #[pyo3(signature = (saved, layout, indexes=None))]
+    fn open_table(
+        &self,
+        py: Python,
+        saved: &SavedTable,
+        layout: Layout,
+        indexes: Option<Vec<Option<usize>>>,
+    ) -> PyResult<Table> {
         let schema = parse_schema(layout)?;
-        Ok(Table { table: py.detach(|| self.0.open_table(&saved.0, schema))?, store: self.0.clone() })
+        let to_origins =
+            |all: Vec<Option<_>>| all.iter().map(|it| it.map_or(Origin::Added(()), Origin::Kept)).collect();
+        let changed = indexes.map(|all| saved.0.with_indexes(schema.width, to_origins(all))).transpose()?;
+        let table = py.detach(|| self.0.open_table(changed.as_ref().unwrap_or(&saved.0), schema))?;
+        Ok(Table { table, store: self.0.clone() })
     }
 
     fn create_table(&self, layout: Layout) -> PyResult<Table> {

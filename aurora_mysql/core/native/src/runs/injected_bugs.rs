@@ -1,31 +1,24 @@
-//! Makes the next flush or merge of a test's thread pass one wrong entry to its writer.
+//! Lets a test of a real cluster make a flush or a merge drop, repeat or revive one row.
 
-use std::cell::Cell;
+use std::collections::BTreeSet;
+use std::sync::{LazyLock, Mutex};
 
-#[derive(Clone, Copy, Debug)]
-pub enum Bug {
-    DropRow,
-    RepeatRow,
-    DropTombstone,
-    ReviveRow,
-    ChangeRow,
-}
+/// Only tests set this environment variable.
+static IS_ENABLED: LazyLock<bool> =
+    LazyLock::new(|| std::env::var_os("AURORA_MYSQL_TEST_RUN_BUGS").is_some_and(|value| value == "1"));
+/// Each bug happens once in a process, so that the process can recover.
+static DONE: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
-thread_local! {
-    /// The bug, and the key that it affects.
-    pub static NEXT_BUG: Cell<Option<(Bug, Vec<u8>)>> = const { Cell::new(None) };
-}
-
-/// Returns the values that the writer gets in place of one.
-pub fn distort(key: &[u8], value: Option<&[u8]>) -> Vec<Option<Vec<u8>>> {
-    let value = value.map(<[u8]>::to_vec);
-    match NEXT_BUG.take() {
-        Some((Bug::DropRow | Bug::DropTombstone, affected)) if affected == key => Vec::new(),
-        Some((Bug::RepeatRow, affected)) if affected == key => vec![value; 2],
-        Some((Bug::ReviveRow | Bug::ChangeRow, affected)) if affected == key => vec![Some(vec![0; 4])],
-        other => {
-            NEXT_BUG.set(other);
-            vec![value]
-        }
+/// Returns how often `step` is to write an entry. A bug affects a key with a text such as `drop in a flush`.
+#[inline]
+pub fn count_writes(step: &str, key: &[u8], is_tombstone: bool) -> usize {
+    #[cold]
+    fn choose(step: &str, key: &[u8], is_tombstone: bool) -> usize {
+        let bugs: &[_] = if is_tombstone { &[("revive", 0)] } else { &[("drop", 0), ("repeat", 2)] };
+        let is_due = |text: String| {
+            key.windows(text.len()).any(|part| part == text.as_bytes()) && DONE.lock().unwrap().insert(text)
+        };
+        bugs.iter().find(|(bug, _)| is_due(format!("{bug} in {step}"))).map_or(1, |&(_, count)| count)
     }
+    if *IS_ENABLED { choose(step, key, is_tombstone) } else { 1 }
 }

@@ -10,6 +10,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use super::block::compare;
 use super::cursor::{Cursor, find_file};
 use super::file::{Access, File};
+use super::injected_bugs::count_writes;
 use super::local_file::LocalFile;
 use super::policy::RunSize;
 use super::sums::{MergeInputs, Sum, report_difference};
@@ -184,11 +185,14 @@ impl Merge {
                 let (lsn, value) =
                     (Some(cursor.get_lsn()).filter(|&lsn| lsn > self.conditions.horizon_lsn), cursor.get_value());
                 self.read.add(*age, cursor.get_key(), value);
+                let writes = count_writes("a merge", &self.position, value.is_none());
                 // A read takes the newest run's version, so one that isn't older than that is never seen.
-                if lsn.unwrap_or(OLDEST) < end_lsn {
+                if lsn.unwrap_or(OLDEST) < end_lsn && writes > 0 {
                     end_lsn = lsn.unwrap_or(OLDEST);
                     if value.is_some() || lsn.is_some() || !self.drops_tombstones {
-                        self.writer.push(&self.position, end_lsn, value, cursor.is_cached)?;
+                        for _ in 0..writes {
+                            self.writer.push(&self.position, end_lsn, value, cursor.is_cached)?;
+                        }
                     }
                 }
                 read_bytes += (ENTRY_BYTES + self.position.len() + value.map_or(0, <[u8]>::len)) as u64;

@@ -10,10 +10,11 @@ pub mod cold_disk;
 mod cursor;
 pub mod disk;
 mod disk_cache;
+#[cfg(test)]
+pub mod distorted_entries;
 pub mod extents;
 pub mod file;
 pub mod header;
-#[cfg(test)]
 pub mod injected_bugs;
 pub mod local_file;
 pub mod merge;

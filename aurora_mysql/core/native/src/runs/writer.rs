@@ -70,7 +70,7 @@ impl RunWriter {
     #[inline]
     pub fn push(&mut self, key: &[u8], lsn: Lsn, value: Option<&[u8]>, is_hot: bool) -> Result<()> {
         #[cfg(test)]
-        return super::injected_bugs::distort(key, value)
+        return super::distorted_entries::distort(key, value)
             .iter()
             .try_for_each(|it| self.add(key, lsn, it.as_deref(), is_hot));
         #[cfg(not(test))]

@@ -17,6 +17,7 @@ use super::value_stats::ValueStats;
 use super::{Store, Table};
 use crate::base::error::Result;
 use crate::base::ids::Lsn;
+use crate::runs::injected_bugs::count_writes;
 use crate::runs::sums::{NewestSums, Sum, hash_entry, report_difference};
 use crate::runs::tree::{Effect, Run};
 use crate::runs::writer::{Options, RunWriter};
@@ -230,7 +231,9 @@ impl Store {
             for (at, &Change { key, lsn, record: new }) in versions.iter().enumerate() {
                 let old = versions.get(at + 1).map_or(first, |earlier| earlier.record);
                 let value = (!new.is_deleted()).then(|| table.definition.shrink(new, &mut buffer));
-                writer.push(key, lsn, value, is_hot)?;
+                for _ in 0..count_writes("a flush", key, value.is_none()) {
+                    writer.push(key, lsn, value, is_hot)?;
+                }
                 let removed_bytes = usize::from(new.is_deleted()) * (ENTRY_BYTES + key.len());
                 let replaced_bytes = usize::from(!old.is_deleted()) * (ENTRY_BYTES + key.len() + measure_stored(old));
                 let unused_bytes = (removed_bytes + replaced_bytes) as u64;

@@ -9,7 +9,7 @@ use crate::base::error::{Error, Result};
 use crate::base::ids::Lsn;
 use crate::locks::model_test::Random;
 use crate::runs::NEWEST;
-use crate::runs::injected_bugs::{Bug, NEXT_BUG};
+use crate::runs::distorted_entries::{Bug, NEXT_BUG};
 use crate::runs::simulated_disk::Simulated;
 
 /// Each bug, with whether it affects a deleted row.

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, Once, Weak};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::definition::{Definition, History, IndexId};
+use super::definition::{Definition, History, IndexId, Origin};
 use super::long_rows::{get_row_key, split_into_pieces};
 use super::record::{Bytes, Schema};
 use super::row_sums::RowSums;
@@ -82,6 +82,7 @@ pub struct SavedFiles {
 }
 
 /// A table of the saved state. The next save leaves it out unless it is opened.
+#[derive(Clone)]
 pub struct SavedTable {
     id: u64,
     history: History,
@@ -89,6 +90,14 @@ pub struct SavedTable {
     recent: Tree,
     position: Position,
     pub note: Vec<u8>,
+}
+
+impl SavedTable {
+    /// Returns the table with other secondary indexes. The added ones must be built.
+    pub fn with_indexes(&self, width: usize, indexes: Vec<Origin<()>>) -> Result<Self> {
+        let history = self.history.clone().evolve((0..width).map(Origin::Kept).collect(), indexes)?;
+        Ok(Self { history, ..self.clone() })
+    }
 }
 
 impl Store {

@@ -1,6 +1,6 @@
 //! Column values, and the encoding of a row as a sequence of tagged values.
 //!
-//! The row store's file has encoded rows, so a change to the encoding needs a new `runs::header::FORMAT_VERSION`.
+//! The row store's file has encoded rows, and so do checkpoints. Every later release must read this encoding.
 
 pub mod columns;
 pub mod decimal;
