@@ -71,7 +71,7 @@ class IndexKeeper:
                     await self._queue.run(self._applier.set_indexed, table, False)
             elif name in self._uncovered_since_s and self._should_create(table, tables, now_s):
                 await self._queue.run(self._applier.set_indexed, table, True)
-                if indexes.is_large(name) or name in indexes.unindexed:
+                if not self._applier.has_delayed_index and (indexes.is_large(name) or name in indexes.unindexed):
                     self._settled_at_s[name] = now_s + SETTLE_S
 
     async def prepare_lookup(self, ctx: Interruptible, table: Table, column: str) -> None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import logging
 import sys
+import time
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import nullcontext
@@ -153,6 +154,7 @@ class Applier:
             self.widths.measure_unknown(self._column_store, self.catalog, self.indexes.stored_rows)
         #: The tables that had delta tables at the last COMMIT.
         self._committed_delta_tables = self._delta_tables.prepared
+        self._committed_s, self.has_delayed_index = 0.0, False
         #: The tables that the open transaction has changed.
         self._changed_tables: dict[int, Table] = {}
         self.rows_since_checkpoint = 0
@@ -298,11 +300,19 @@ class Applier:
                 store.has_old_metadata |= bool(suspected)  # the file must not lose a delta without getting the mark
 
     def set_indexed(self, table: Table, is_indexed: bool) -> None:
-        """Create or drop the indexes of a table, unless it has changed, or they don't fit the memory limit."""
+        """Create or drop the indexes of a table, unless it has changed, or they don't fit the memory limit.
+
+        A transaction that is older than the last commit prevents the creation, and sets `has_delayed_index`.
+        """
         store, name = self._column_store, table.storage_name
         if self.catalog.tables_by_id.get(table.id) is not table or (name in self.indexes.unindexed) != is_indexed:
             return
         self.merge([name])
+        # When such a transaction ends, DuckDB 2.0.1 may remove the rows that were deleted meanwhile from the new index,
+        # and fails fatally because that never had them.
+        self.has_delayed_index = is_indexed and self.oldest_read_start_s <= self._committed_s
+        if self.has_delayed_index:
+            return
         with store.working():
             try:
                 store.root.execute("BEGIN")
@@ -417,7 +427,7 @@ class Applier:
             store.root.execute(parse_cached(store.root, "COMMIT"))
             store.deltas = deltas
             store.may_lack_rows = has_steps_in_memory
-        self._committed_delta_tables = self._delta_tables.prepared
+        self._committed_delta_tables, self._committed_s = self._delta_tables.prepared, time.monotonic()
 
     def _roll_back(self) -> None:
         self._staged_change = None

@@ -128,6 +128,29 @@ def test_keys_of_other_types_are_looked_up(server, supplied, is_served):
             assert supplied == [1], condition
 
 
+def test_an_index_waits_for_the_transactions_that_see_deleted_rows(server):
+    engine = server.services.engine
+    applier, keeper, table = engine.index_keeper._applier, engine.index_keeper, engine.catalog.tables["d", "s"]
+
+    def update():
+        query(session, "UPDATE s SET total = total + 1")
+        apply_all(server)
+
+    with server.connect() as session:
+        cursor = engine.column_store.borrow()
+        cursor.execute(f"BEGIN; SELECT count(*) FROM {table.physical_name}").fetchall()
+        update()
+        run(server, engine.apply_queue.run(applier.set_indexed, table, False))
+        run(server, keeper.review(time.monotonic()))
+        update()
+        cursor.execute("ROLLBACK")
+        engine.column_store.release(cursor)
+        update()
+        run(server, keeper.review(time.monotonic()))
+        assert table.storage_name not in applier.indexes.unindexed
+        assert query(session, in_duckdb("SELECT total FROM s WHERE id = 1")) == [(3,)]
+
+
 def test_read_views_loads_and_schema_changes_see_deltas(server):
     dice, engine, views, total = random.Random(1), server.services.engine, [], 0
     with server.connect() as session:
