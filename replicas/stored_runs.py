@@ -4,17 +4,19 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import errno
+import os
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
 
-from aurora_mysql.core._native import FetchError, IndexCheck, StoreError
+from aurora_mysql.core._native import FetchError, IndexCheck, Store, StoreError, StoreFullError
 from aurora_mysql.engine.columnstore.database import Bootstrap
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rowstore.catch_up import RedoSource
-from aurora_mysql.errors import ChunkUnavailableError, DamagedFileError
+from aurora_mysql.errors import ChunkUnavailableError, DamagedFileError, StorageError
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.chunks.run_files import attach_chunks
 from replicas.shared_runs import join_redo
@@ -37,6 +39,13 @@ async def open_stored_runs(
     options = replace(options, root_key=store.root, keeps_columnar_copies=False)
     metadata = await asyncio.to_thread(store.read_metadata, checkpoint)
     engine = await Engine.open(directory, instance_id="", options=options, bootstrap=bootstrap, metadata=metadata)
+    failures, replace_store = list[Exception](), engine.row_store.file.on_failure
+
+    def record_failure(failed: Store, error: Exception) -> None:
+        failures.append(error)
+        replace_store(failed, error)
+
+    engine.row_store.file.on_failure = record_failure
     try:
         if engine.visible_lsn != checkpoint.base_lsn:
             raise DamagedFileError(f"its catalog is that of LSN {engine.visible_lsn}")
@@ -50,7 +59,12 @@ async def open_stored_runs(
         yield engine
     except FetchError as error:
         raise ChunkUnavailableError(str(error)) from None
-    except StoreError as error:
+    except (StoreError, StorageError) as error:
+        # A failed store is replaced, after which only the lack of its tables shows.
+        if any(isinstance(one, StoreFullError) for one in (*failures, error)):
+            raise StorageError(f"the redo can't be applied to the runs: {os.strerror(errno.ENOSPC)}") from None
+        if isinstance(error, StorageError):
+            raise
         raise DamagedFileError(str(error)) from None
     finally:
         await engine.close()

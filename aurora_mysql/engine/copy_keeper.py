@@ -153,7 +153,9 @@ class CopyKeeper:
         kept = {name: (copies.get_use(table), sizes[name]) for name, table in tables.items() if not copies.lacks(table)}
         limit_bytes = await asyncio.to_thread(self._measure_limit)
         kept_pinned = {name: kept.pop(name) for name in pinned & kept.keys()}
-        await self._begin_drops(tables, choose_dropped(kept_pinned, limit_bytes, 0, now_s) or (), Absence.NO_ROOM)
+        too_large = choose_dropped(kept_pinned, limit_bytes, 0, now_s) or ()
+        for name in await self._begin_drops(tables, too_large, Absence.NO_ROOM):
+            del kept_pinned[name]
         limit_bytes = max(limit_bytes - sum([size_bytes for _, size_bytes in kept_pinned.values()]), 0)
         unused = [name for name, (use, _) in kept.items() if use.is_unused(rows.get(name, 0), now_s)]
         for name in await self._begin_drops(tables, unused, Absence.WRITTEN):

@@ -51,7 +51,10 @@ async def find_mismatched_keys(engine: Engine, ctx: ClientSession, table: Table)
         if (stored := await _find_readable(engine, ctx, table)) is None or engine.columnar_copies.lacks(table):
             break
         try:
-            return await _compare(engine.begin(ctx, isolation="REPEATABLE-READ"), stored)
+            keys = await _compare(engine.begin(ctx, isolation="REPEATABLE-READ"), stored)
+            if keys:
+                engine.copy_keeper.uncompared.add(table.storage_name)
+            return keys
         except NotComparedError:
             if attempt == _ATTEMPTS:
                 raise

@@ -38,8 +38,6 @@ def verify_state(point: RestorePoint, directory: Path, root: RootKey | None, con
 
     DuckDB gets the memory and the threads that it has in an instance with `config`. Raises StorageError.
     """
-    if not point.lsn:
-        raise StorageError("the bucket has no commit")
     try:
         with _restore_and_prove(point, directory, root, config) as restored:
             rows = {key: restored.count_rows(table) for key, table in restored.catalog().tables.items()}
@@ -61,6 +59,8 @@ def _restore_and_prove(
             yield runs
     else:
         materialise(point, path, threads=threads, memory_bytes=memory_bytes, root=root)
+        if not point.lsn:  # it advances with the replay
+            raise StorageError("the bucket has no commit")
         prove_file(path, root, point.lsn, 0)
         with closing(RestoredFile(path, root, memory_bytes=memory_bytes)) as file:
             yield file

@@ -77,7 +77,7 @@ class CatchUp:
             copy = TableCopy(file, workers, saved.store, one.native, one.layout, one.rows)
             copy.changed_lsn = one.changed_lsn
             if one.rewrite is not None:
-                copy.add_redefinition(one.next_lsn - 1, one.rewrite)
+                copy.add_redefinition(max(saved.lsn, one.next_lsn - 1), one.rewrite)
             self._tables[one.layout.table.id] = _Behind(copy, one.next_lsn, max(one.rows, _MIN_RELOAD_ROWS))
         self.storage_names = {one.layout.table.storage_name for one in saved.tables}
         #: The names of the tables that the catch-up has given up.

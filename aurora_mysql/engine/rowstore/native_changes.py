@@ -6,7 +6,7 @@ from collections.abc import Generator, Iterable, Iterator
 from contextlib import closing
 from functools import partial
 
-from aurora_mysql.core._native import Records, RunView, Store, Table, UnstorableError
+from aurora_mysql.core._native import Records, Rows, RunView, Store, Table, UnstorableError
 from aurora_mysql.engine.rowstore.key_ranges import FULL_SCAN
 from aurora_mysql.engine.rowstore.layout import Batch, StoreLayout
 from aurora_mysql.engine.rowstore.store_file import NEWEST, StoreFile
@@ -38,21 +38,36 @@ def collect_change(native: Table, layout: StoreLayout, records: Records, change:
 
 
 def copy_rows(file: StoreFile, store: Store, source: Table, target: Table, layout: StoreLayout) -> Generator[bool]:
-    """Copy all rows into an empty table with `layout`, in steps. Neither table may get a commit meanwhile."""
-    view, records = RunView.open(source, NEWEST), Records()
+    """Copy all rows into an empty table with `layout`, in steps. Neither table may get a commit meanwhile.
+
+    Raises:
+        UnstorableError: some rows have the same primary key in `layout`.
+    """
+    records, missing_rows = Records(), 0
     write = partial(target.ingest, records, ZERO_LSN, ZERO_LSN)
-    if view is None:
+    for rows in _scan_rows(source):
+        missing_rows += len(rows)
+        target.collect(records, (), layout.derived_values.extend(rows), [])
+        if records.size_bytes >= file.flush_bytes:
+            file.write_commits(store, write)
+        yield True
+    file.write_commits(store, write)
+    for rows in _scan_rows(target):
+        missing_rows -= len(rows)
+        yield True
+    if missing_rows:
+        raise UnstorableError(f"{missing_rows} of its rows would get the primary key of another row")
+
+
+def _scan_rows(table: Table) -> Iterator[Rows]:
+    if (view := RunView.open(table, NEWEST)) is None:
         raise UnstorableError("its rows have left the store")
     with closing(view):
         scan = view.scan(FULL_SCAN.index, FULL_SCAN.ranges)
         while not scan.is_finished:
             part = scan.take_part()
             while not part.is_finished:
-                target.collect(records, (), layout.derived_values.extend(part.read_rows()), [])
-                if records.size_bytes >= file.flush_bytes:
-                    file.write_commits(store, write)
-                yield True
-    file.write_commits(store, write)
+                yield part.read_rows()
 
 
 def _convert_rows(layout: StoreLayout, change: TableChange) -> tuple[Iterable[Row], Iterable[Row], list[Batch]]:

@@ -7,6 +7,7 @@ instant since that checkpoint can be restored. The empty database counts as a ch
 from __future__ import annotations
 
 import itertools
+import math
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
@@ -25,7 +26,7 @@ REPLAY_SHARE = 0.5
 #: The runs of all checkpoints may have this many times the chunks of the newest ones.
 _RUNS_FACTOR = 3
 #: Checkpoints of runs that only shorten a replay may add this many times the chunks of the largest, or a minimum.
-_EXTRA_FACTOR, _MIN_EXTRA_CHUNKS = 2, 1024
+_EXTRA_FACTOR, _MIN_EXTRA_CHUNKS = 3, 1024
 
 _MIN_PROOF_INTERVAL_US, _MAX_PROOF_INTERVAL_US = 3600 * 10**6, 86_400 * 10**6
 
@@ -108,10 +109,11 @@ def choose_without_runs(checkpoints: Iterable[Checkpoint]) -> list[Checkpoint]:
 def choose_too_large(checkpoints: Iterable[Checkpoint]) -> set[Lsn]:
     """Return the complete checkpoints of runs that should go, because merges have given too many their own files.
 
-    The oldest stays, so the window doesn't change. The others go by the chunks that they free for each replayed record.
+    The oldest stays, so the window doesn't change, and so does its successor, so that old redo can expire.
+    The others go by what they free, for the replay that this adds.
     """
     kept = sorted((one for one in checkpoints if one.has_only_runs), key=lambda one: one.lsn)
-    needed = {one.lsn for one in (*kept[:1], *kept[-MIN_CHECKPOINTS:], *[one for one in kept if one.proved][-1:])}
+    needed = {one.lsn for one in (*kept[:2], *kept[-MIN_CHECKPOINTS:], *[one for one in kept if one.proved][-1:])}
     bits, users = {one.lsn: 1 << position for position, one in enumerate(kept)}, Counter[str]()
     for one in kept:
         users.update(dict.fromkeys(one.run_chunks, bits[one.lsn]))
@@ -120,7 +122,9 @@ def choose_too_large(checkpoints: Iterable[Checkpoint]) -> set[Lsn]:
     extra = Counter(mask for mask in users.values() if not mask & needed_bits)
     limit, lsns = max([_MIN_EXTRA_CHUNKS, *(_EXTRA_FACTOR * len(one.run_chunks) for one in kept)]), list(bits)
     while extra.total() > limit:
-        gaps = {lsn: lsns[at + 1] - lsns[at - 1] for at, lsn in enumerate(lsns) if lsn not in needed}
+        # As in `choose_retained`, an older instant may need a longer replay.
+        spans = {lsn: (lsns[at - 1], lsns[at + 1]) for at, lsn in enumerate(lsns) if lsn not in needed}
+        gaps = {lsn: math.log((lsns[-1] - first + 1) / (lsns[-1] - last + 1)) for lsn, (first, last) in spans.items()}
         lsns.remove(dropped := max(gaps, key=lambda lsn: (extra[bits[lsn]] + 1) / gaps[lsn]))
         for mask in [mask for mask in extra if mask & bits[dropped]]:
             count = extra.pop(mask)

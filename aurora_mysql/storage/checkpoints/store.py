@@ -589,7 +589,8 @@ class CheckpointStore:
         complete = correct_times(to_points(self.select_complete(checkpoints)), clock, now_us)
         expired = choose_expired(self._list_lsns(), points, complete, now_us, window_us)
         expired -= find_conversion(one for one in checkpoints if one.has_only_runs or one.lsn not in expired)
-        expired |= choose_too_large(one for one in self.select_complete(checkpoints) if one.lsn not in expired)
+        if not self._read_summary().problems:  # after a gap in the redo, only a checkpoint can start a restore
+            expired |= choose_too_large(one for one in self.select_complete(checkpoints) if one.lsn not in expired)
         keys = {f"{CHECKPOINTS}/{to_manifest_name(lsn)}.json" for lsn in expired}
         self.manifests.drop(CHECKPOINTS, lambda key: key in keys or key.endswith(".tmp"))
         retained = [one for one in checkpoints if one.lsn not in expired]

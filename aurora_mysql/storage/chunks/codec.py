@@ -107,6 +107,14 @@ def is_optional_part(packed: bytes) -> bool:
     return packed[:4] == _PART_MAGIC and len(packed) >= _HEAD.size and not _HEAD.unpack_from(packed)[2] & _REQUIRED
 
 
+def mark_required(packed: bytes) -> bytes:
+    """Return a chunk that a state can't do without. It may be a part that was optional when it was stored."""
+    if not is_optional_part(packed):
+        return packed
+    magic, version, flags, digest = _HEAD.unpack_from(packed)
+    return _HEAD.pack(magic, version, flags | _REQUIRED, digest) + packed[_HEAD.size :]
+
+
 def is_intact(packed: bytes, name: str) -> bool:
     """Return whether `packed` is the undamaged chunk `name`, as far as that can be checked without a key."""
     if packed[:4] in (_MAGIC, _PART_MAGIC):

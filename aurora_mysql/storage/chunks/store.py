@@ -20,7 +20,15 @@ from functools import partial
 
 from aurora_mysql.errors import ChunkUnavailableError, StorageError
 from aurora_mysql.storage.chunks.blob_store import DAMAGED_SUFFIX, BlobStore, log_level_for, mark_object, write_quorum
-from aurora_mysql.storage.chunks.codec import CHUNK_BYTES, PART_OFFSET, PLAIN_CHUNKS, ChunkCodec, is_intact, pack_part
+from aurora_mysql.storage.chunks.codec import (
+    CHUNK_BYTES,
+    PART_OFFSET,
+    PLAIN_CHUNKS,
+    ChunkCodec,
+    is_intact,
+    mark_required,
+    pack_part,
+)
 from aurora_mysql.storage.chunks.index import IndexedNames, get_index
 from aurora_mysql.util.system_cpus import count_cpus
 
@@ -184,11 +192,11 @@ class ChunkStore:
         return self._map_ordered(copy, names, max(store.concurrency for store in stores))
 
     def copy_runs(self, source: ChunkStore, names: Iterable[str]) -> bool:
-        """Copy chunks of runs, and return False if one was lost or refused. Raises ChunkUnavailableError."""
+        """Copy chunks of optional runs, and return False if one was lost or refused. Raises ChunkUnavailableError."""
 
         def try_copy(name: str) -> bool:
             try:
-                self.copy_from(source, name)
+                self._store(name, partial(source.get_packed, name))
             except ChunkUnavailableError:
                 raise
             except StorageError as error:
@@ -228,7 +236,7 @@ class ChunkStore:
         Raises:
             StorageError: it has no intact replica, or fewer than two stores accepted it.
         """
-        self._store(name, lambda: source.get_packed(name))
+        self._store(name, lambda: mark_required(source.get_packed(name)))
 
     def share_from(self, source: ChunkStore, name: str) -> bool:
         """Link each replica of the chunk `name` of `source` here, and return False if the stores can't share them all.
@@ -319,7 +327,7 @@ class ChunkStore:
         """Copy the chunk to every store that lacks it. Raises OSError or StorageError on failure."""
         for store in self._stores:
             if not store.has(to_object_key(name)):
-                store.write(to_object_key(name), self.get_packed(name, repair=False))
+                store.write(to_object_key(name), mark_required(self.get_packed(name, repair=False)))
 
     def keep_only(self, names: Iterable[str], check: Callable[[], None] = lambda: None) -> int:
         """Delete all objects except the chunks in `names`, and return how many were deleted.

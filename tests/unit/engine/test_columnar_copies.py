@@ -104,7 +104,10 @@ def test_a_pinned_table_has_its_copy_unless_it_alone_lacks_room(tmp_path, run_ch
         assert await list_copies(1500) == ["t"]
         monkeypatch.setattr(CopyUse, "is_unused", lambda *_: True)
         assert await list_copies(1500) == ["t"]
-        assert await list_copies(900) == []
+        monkeypatch.setattr(CopyUse, "is_unused", lambda *_: False)
+        await writer.build_copy("u")
+        monkeypatch.setattr(type(sizes), "estimate_bytes", lambda _, name, rows: 1000 if rows > 1 else 100)
+        assert await list_copies(900) == ["u"]
 
     with_run_world(tmp_path, run_checkpoints, work)
 

@@ -118,7 +118,15 @@ def test_only_the_conversion_leaves_the_reserve_of_the_disk_free(tmp_path, run_c
         await writer.insert(300, 600)
         assert not await take_with_free(2 * 10**9 + 500_000) and "storing the first" not in caplog.text
         assert "stay DuckDB files for now: both forms of the rows need" in caplog.text
-        assert await take_with_free(3 * 10**9) and await take_with_free(10**9)
+        assert await take_with_free(3 * 10**9)
+        converted = writer.checkpoints.all()[0]
+        assert await take_with_free(10**9)
+        # The parts of the first one were stored as optional.
+        lost = [next(world.path.glob(f"volume/*/{to_object_key(name)}")) for name in converted.runs.parts]
+        for path, name in zip(lost, converted.runs.parts, strict=True):
+            path.unlink()
+            writer.checkpoints.chunks.replicate(name)
+        assert all(path.exists() for path in lost)
         assert [row[1] for row in await world.restore()] == [number % 7 + 3 for number in range(600)]
 
     with_run_world(tmp_path, run_checkpoints, work)

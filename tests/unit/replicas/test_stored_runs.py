@@ -4,19 +4,29 @@
 Until then, `RECORD_RUNS=1` makes the first test write it again.
 """
 
+import asyncio
 import os
 import shutil
 import tarfile
+import tempfile
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
+from aurora_mysql.backup.history import RestorePoint
+from aurora_mysql.cluster.commands.restored_state import verify_state
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.options import EngineOptions
+from aurora_mysql.engine.rowstore import layout, table_copy
 from aurora_mysql.engine.rowstore.layout import StoreLayout
 from aurora_mysql.engine.rowstore.store_file import FILE_NAME as ROW_STORE
-from aurora_mysql.errors import MySQLError
+from aurora_mysql.engine.rowstore.store_file import StoreFile
+from aurora_mysql.engine.transaction import table_loads
+from aurora_mysql.errors import MySQLError, StorageError
 from aurora_mysql.sql.builtins.bootstrap import bootstrap
+from aurora_mysql.storage.checkpoints.store import Checkpoint
+from replicas.shared_runs import RunAdopter
 from replicas.stored_runs import open_stored_runs, prove_runs
 from tests.support.engine_world import until
 from tests.support.run_world import manual_reviews, with_run_world  # noqa: F401
@@ -89,8 +99,8 @@ def test_other_keys_are_computed_from_the_rows(
 ):
     name_indexes = StoreLayout.name_indexes
 
-    def name_differently(layout):
-        return [[(name, key.replace(renamed, "new")) for name, key in parts] for parts in name_indexes(layout)]
+    def name_differently(one):
+        return [[(name, key.replace(renamed, "new")) for name, key in parts] for parts in name_indexes(one)]
 
     async def work(world):
         writer = await fill(world)
@@ -117,6 +127,55 @@ def test_other_keys_are_computed_from_the_rows(
         assert len(await world.restore()) == 3 and "other keys" not in caplog.text
 
     monkeypatch.setattr("replicas.checkpointer.verify_checkpoint", prove_in_process)
+    with_run_world(tmp_path, run_checkpoints, work)
+
+
+def test_keys_that_become_equal_lose_no_row(tmp_path, run_checkpoints, monkeypatch):
+    name_indexes, project_normalized = StoreLayout.name_indexes, layout.project_normalized
+
+    async def work(world):
+        writer = await world.add("writer")
+        await writer.run("CREATE TABLE t (id VARCHAR(9) COLLATE utf8mb4_0900_as_ci PRIMARY KEY)")
+        await writer.run("CREATE TABLE other (id VARCHAR(9) PRIMARY KEY)", "INSERT INTO t VALUES ('e'), ('é'), ('x')")
+        await writer.checkpointer.take()
+        await writer.drop_copy()
+        other = writer.get_table("other")
+        await writer.stop()
+        with monkeypatch.context() as patch:
+            patch.setattr(StoreLayout, "name_indexes", lambda one: [[("id", "new")], *name_indexes(one)[1:]])
+            patch.setattr(layout, "project_normalized", lambda _, *it, **more: project_normalized(other, *it, **more))
+            patch.setattr(table_loads, "MAX_ABSENT_S", 0.2)
+            patch.setattr(RunAdopter, "has_whole_log", lambda _: False)
+            await writer.start()
+            writer.warm_up.start([])
+            writer.warm_up.mark_current()
+            with pytest.raises(MySQLError, match="no checkpoint can be opened"):
+                await writer.fetch("SELECT * FROM t")
+        await writer.restart()
+        assert len(await writer.fetch("SELECT * FROM t")) == 3
+
+    with_run_world(tmp_path, run_checkpoints, work)
+
+
+def test_a_verification_needs_no_checkpoint_and_tells_a_full_disk_from_damage(tmp_path, run_checkpoints, monkeypatch):
+    async def work(world):
+        writer = await world.add_writer(10)
+        await writer.insert(10, 3000)
+        store, config = world.open_store(), SimpleNamespace(duckdb_threads=1, memory_limit_bytes=256 << 20)
+
+        async def verify(base):
+            point = RestorePoint(store, world.volume.read, base, world.volume.records[-1].lsn, None)
+            with tempfile.TemporaryDirectory(dir=tmp_path) as directory:
+                return await asyncio.to_thread(verify_state, point, Path(directory), None, config)
+
+        for base in (store.all()[0], Checkpoint(0, 0, 1, "cluster", ())):
+            assert (await verify(base)).rows == 3000
+        monkeypatch.setattr(StoreFile, "is_full", lambda *_: True)
+        monkeypatch.setattr(StoreFile, "update_limit", lambda _, native: native.set_file_limit(1 << 20) or 1 << 20)
+        monkeypatch.setattr(table_copy, "MAX_INLINE_ROWS", 50)
+        with pytest.raises(StorageError, match="No space left on device"):
+            await verify(store.all()[0])
+
     with_run_world(tmp_path, run_checkpoints, work)
 
 

@@ -83,19 +83,20 @@ def with_base(lsn: int, base: object, *, chunks: int = 2000, proved: bool = Fals
     return Checkpoint(lsn, 1, 1, "cluster", (), proved=proved, runs=runs)
 
 
-def test_checkpoints_with_their_own_runs_thin_out_evenly() -> None:
+def test_checkpoints_with_their_own_runs_thin_out() -> None:
     lsns = range(100, 2100, 100)
     assert not choose_too_large(with_base(lsn, "shared") for lsn in lsns)
     assert not choose_too_large(with_base(lsn, lsn, chunks=50) for lsn in lsns)
     kept = sorted(set(lsns) - choose_too_large(with_base(lsn, lsn, proved=lsn <= 1700) for lsn in lsns))
-    assert len(kept) == 6 and {100, 1700, 1900, 2000} < set(kept)
-    assert max(later - earlier for earlier, later in itertools.pairwise(kept)) <= 800
+    assert len(kept) == 8 and {100, 200, 1700, 1900, 2000} < set(kept)
+    gaps = [later - earlier for earlier, later in itertools.pairwise(kept[1:])]
+    assert gaps == sorted(gaps, reverse=True)
 
 
 def test_checkpoints_that_share_a_base_go_until_that_is_freed() -> None:
     checkpoints = [with_base(lsn, lsn // 3) for lsn in range(3, 30)]
     dropped = choose_too_large(checkpoints)
-    assert len({one.lsn // 3 for one in checkpoints if one.lsn not in dropped}) in (3, 4)
+    assert len({one.lsn // 3 for one in checkpoints if one.lsn not in dropped}) in (4, 5)
     assert dropped.isdisjoint({3, 28, 29})
 
 
