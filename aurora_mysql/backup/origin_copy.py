@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import logging
 import threading
+from collections.abc import Iterable, Sequence
 
 from aurora_mysql.errors import StorageError
-from aurora_mysql.storage.checkpoints.store import CheckpointStore
+from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
+from aurora_mysql.storage.chunks.blob_store import LocalBlobStore
 from aurora_mysql.util.threads import start_thread
 
 log = logging.getLogger(__name__)
@@ -52,6 +54,7 @@ class OriginCopier:
             names = sorted(store.collector.list_referenced(retained) - store.chunks.list_stored())
             runs = {name for state in retained.states for name in state.optional_chunks}
             runs.difference_update(*(state.omit_optional_runs().listed_chunks for state in retained.states))
+        self._check_room(retained.states, names)
         for start in range(0, len(names), _BATCH_CHUNKS):
             if self._stopped.is_set():
                 return
@@ -62,3 +65,13 @@ class OriginCopier:
                     pass
         store.origin.end()
         log.info("all chunks are copied from the source")
+
+    def _check_room(self, states: Iterable[Checkpoint], names: Sequence[str]) -> None:
+        """Raise StorageError instead of filling the disk with a database that is larger. It can stay in its origin."""
+        missing, size_bytes = set(names), 0
+        for state in (one for one in states if one.has_only_runs):
+            parts = missing.intersection(state.run_chunks)
+            size_bytes += state.data_bytes * len(parts) // max(len(state.run_chunks), 1)
+            missing -= parts
+        if size_bytes and (shortage_bytes := LocalBlobStore.measure_shortage(self._store.location, size_bytes)):
+            raise StorageError(f"the disk lacks {shortage_bytes} bytes for it: free some space, or add a bucket")

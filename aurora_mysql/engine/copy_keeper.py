@@ -24,7 +24,7 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.core._native import Transaction as NativeTransaction
 from aurora_mysql.engine.client_session import ClientSession, NoSession
 from aurora_mysql.engine.columnstore.applier import Applier
-from aurora_mysql.engine.copy_policy import Absence, choose_dropped, is_pinned
+from aurora_mysql.engine.copy_policy import MANY_CHANGED_ROWS, Absence, choose_dropped, is_pinned
 from aurora_mysql.engine.locks.report import list_waits
 from aurora_mysql.engine.rowstore.store_file import NEWEST, measure_reserve
 from aurora_mysql.engine.state import EngineState
@@ -41,6 +41,8 @@ log = logging.getLogger(__name__)
 
 REVIEW_INTERVAL_S = 1.0
 _LOCK_CHECK_INTERVAL_S = 0.1
+#: A conversion that fails, as for lack of space, is later tried only with the regular checkpoints.
+_CHECKPOINT_REQUEST_S = 60.0
 _RETRY_S, _RETRY_AFTER_DIFFERENCE_S = 10.0, 3600.0
 #: After a failed build, the next one also waits this many times as long as that one took.
 _RETRY_FACTOR = 10
@@ -64,6 +66,7 @@ class CopyKeeper:
         self.get_pinned: Callable[[], str] = str
         #: That of the last transaction.
         self._session = NoSession()
+        self._ready_since_s = math.inf
         self._leaving: dict[str, Table] = {}
         self._lock = asyncio.Lock()
         self._task: asyncio.Task[None] | None = None
@@ -92,6 +95,14 @@ class CopyKeeper:
         keeps_copies = self._engine.options.keeps_columnar_copies
         # The runs keep only one of the rows that share a key, so ALTER TABLE must know from the start which it reads.
         self._applier.starts_uncopied = lambda table: table.is_rebuild or not keeps_copies
+
+    def wants_checkpoint(self) -> bool:
+        """Return True for a minute once only the first checkpoint of runs keeps written tables in DuckDB."""
+        is_ready = self._engine.row_store.file.holds_all and not (self._copies.may_drop or self.uncompared)
+        if not is_ready or self._applier.rows_applied < MANY_CHANGED_ROWS:
+            return False
+        self._ready_since_s = min(self._ready_since_s, time.monotonic())
+        return time.monotonic() < self._ready_since_s + _CHECKPOINT_REQUEST_S
 
     def _hold_all(self) -> None:
         self._engine.row_store.hold_all()

@@ -86,7 +86,7 @@ def test_a_bucket_that_hangs_or_is_absent_affects_only_the_statements_that_need_
                 return int(query(other, f"SHOW GLOBAL STATUS LIKE 'Aurora_{name}'")[0][1])
 
             def is_reported():
-                return "instance-1 can't fetch rows from the chunk store" in str(cluster.status())
+                return "instance-1 can't fetch rows from the chunk store" in cluster.cli("status", "--json").stdout
 
             def assert_error(number, run):
                 with pytest.raises(pymysql.MySQLError) as caught:

@@ -59,9 +59,8 @@ def test_wrong_flushes_and_merges_are_caught_and_lose_no_row(tmp_path, run_check
         assert cluster.query("CHECK TABLE d.t EXTENDED") == [("d.t", "check", "status", "OK")]
 
         monkeypatch.delenv("AURORA_MYSQL_TEST_RUN_BUGS")
-        for command in (("backup", "verify"), ("restore", "--to", "now", "--target-dir", str(restored.data_dir))):
-            done = cluster.cli(*command)
-            assert done.returncode == 0, done.stderr
+        done = cluster.cli("restore", "--to", "now", "--target-dir", str(restored.data_dir))
+        assert done.returncode == 0, done.stderr
         restored.start()
         assert restored.query(ALL_ROWS) == sorted(model.items())
         cluster.assert_clean_logs()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 from contextlib import closing
 
+import pyarrow.parquet as pq
 import pytest
 
 from tests.support.cluster import Cluster, create_encryption_config, wait_for
@@ -26,7 +27,8 @@ def run_cli(cluster, *arguments):
 
 
 def test_a_table_without_a_copy_survives_a_failover_a_backtrack_and_a_restore(tmp_path, run_checkpoints):
-    config = create_encryption_config(tmp_path) + "[volume]\ncheckpoint_interval_s = 2.0\n"
+    config = create_encryption_config(tmp_path)
+    exported = tmp_path / "exported"
     with (
         run_seaweedfs(tmp_path / "bucket") as seaweed,
         closing(Cluster(tmp_path / "source", readers=1, config=config + seaweed.format_config("one"))) as cluster,
@@ -60,6 +62,10 @@ def test_a_table_without_a_copy_survives_a_failover_a_backtrack_and_a_restore(tm
         assert "1 table" in run_cli(cluster, "backtrack", "--to", mark.text)
         assert cluster.query(STATE) == expected
         run_cli(cluster, "backup", "verify")
+        run_cli(cluster, "export-parquet", "--snapshot", "one", str(exported))
+        rows = pq.read_table(list(exported.rglob("*.parquet")))
+        assert [(len(rows), sum(rows["n"].to_pylist()), max(rows["s"].to_pylist()))] == expected
+        shutil.rmtree(exported)
 
         cluster.stop()
         shutil.rmtree(cluster.data_dir / "instances")

@@ -251,6 +251,8 @@ class WriterTerm:
         }
         if self._instance.checkpoints.location.is_bucket:
             fields |= {"has_bucket": True, "upload_wanted": self.backup.monitor.wants_checkpoint}
+        if self._instance.engine.copy_keeper.wants_checkpoint():
+            fields["upload_wanted"] = True
         if self.lease is None:
             return fields
         locations = [layout_to_json(copy) for copy in self.volume.membership.layouts(Path())]

@@ -12,6 +12,7 @@ from functools import partial
 import pymysql
 from pymysql.constants import ER
 
+from tests.support.both_forms import compare_forms
 from tests.support.chaos import bank, items
 from tests.support.chaos.history import CLIENT_KINDS, History
 from tests.support.chaos.testbed import Testbed
@@ -191,7 +192,7 @@ class Clients:
         tables = ["account", "progress", "bulk", "journal", *["item"] * self._history.has_items]
         while True:
             if self.is_upgraded:
-                has_copy = bank.compare_forms(session, self._rng.choice(tables))
+                has_copy = compare_forms(session, f"bank.{self._rng.choice(tables)}")
                 self._count(self.counts, "tables with equal copies and runs" if has_copy else "tables without a copy")
             yield 2.0
 

@@ -46,7 +46,8 @@ row_store_bytes = "16M"
 """
 _RECORD_START = re.compile(r"^(?=\d{4}-\d\d-\d\dT)", re.M)
 _BAD_RECORD = re.compile(r"^\S+ ERROR |Traceback|panicked")
-_FULL_DISK = re.compile(r"No space left on device")
+#: Release 0.6 logs the second one if a shutdown interrupts a checkpoint.
+_HARMLESS = re.compile(r"No space left on device|in shielded future \| StorageError: the instance is shutting down")
 
 
 class Testbed:
@@ -186,12 +187,12 @@ class Testbed:
         (host.data_dir / "filler").unlink()
 
     def list_logged_errors(self) -> list[str]:
-        """Return the logs' errors, tracebacks and panics, except those that name a full disk."""
+        """Return the logs' errors, tracebacks and panics, except for the harmless ones."""
         return [
             f"{host.name}: {record.strip()}"
             for host in self.hosts
             for record in _RECORD_START.split(host.logs())
-            if _BAD_RECORD.search(record) and not _FULL_DISK.search(record)
+            if _BAD_RECORD.search(record) and not _HARMLESS.search(record)
         ]
 
     def _get_site(self, host: Host) -> Path:

@@ -17,6 +17,7 @@ from aurora_mysql.catalog.model import CatalogDelta
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.rowstore import store_file, table_copy
 from aurora_mysql.engine.rowstore.exporter import Exporter
+from aurora_mysql.engine.rowstore.shared_files import SharedFiles
 from aurora_mysql.engine.rowstore.store_file import FILE_NAME as ROW_STORE
 from aurora_mysql.engine.transaction import table_loads
 from aurora_mysql.errors import DamagedFileError, MySQLError, StorageError
@@ -244,7 +245,7 @@ def test_a_checkpoint_during_a_rewrite_of_the_rows_is_complete(tmp_path, run_che
 
 def test_a_clone_keeps_its_origin_until_it_has_the_runs(tmp_path, run_checkpoints, monkeypatch):
     async def work(world):
-        store = (await world.add_writer()).checkpoints
+        store = (writer := await world.add_writer()).checkpoints
         checkpoint, write = store.all()[0], LocalBlobStore.write
 
         def refuse_parts(zone, key, data):
@@ -262,6 +263,11 @@ def test_a_clone_keeps_its_origin_until_it_has_the_runs(tmp_path, run_checkpoint
             with monkeypatch.context() as patch, pytest.raises(StorageError, match="could store a chunk"):
                 patch.setattr(LocalBlobStore, "write", refuse_parts)
                 OriginCopier(clone).copy()
+            with monkeypatch.context() as patch, pytest.raises(StorageError, match="or add a bucket"):
+                patch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(total=10**10, free=2 * 10**9 + 500_000))
+                OriginCopier(clone).copy()
+            SharedFiles(clone, is_required=True)._put(writer.file.store.list_files(), None)
+            assert clone.chunks.list_stored().isdisjoint(checkpoint.runs.parts)
             OriginCopier(clone).copy()
         assert clone.origin.find_store() is None and await world.restore(store=clone) == ROWS
 
