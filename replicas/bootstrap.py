@@ -19,8 +19,8 @@ from aurora_mysql.engine.columnstore.file_errors import is_resource_shortage
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rowstore.catch_up import RedoSource
+from aurora_mysql.engine.rowstore.store_file import DISCARDED_NAME, remove_file
 from aurora_mysql.engine.rowstore.store_file import FILE_NAME as ROW_STORE_NAME
-from aurora_mysql.engine.rowstore.store_file import remove_file
 from aurora_mysql.errors import AuroraError, StorageError, UnappliableError, VolumeFormatError
 from aurora_mysql.redo.archive import unarchive
 from aurora_mysql.redo.header import find_commit_time
@@ -286,7 +286,7 @@ def _set_aside(directory: Path, discarded: Discarded) -> None:
     if path_checks.exists(directory / INCOMPLETE_MARKER):
         write_durably(target / INCOMPLETE_MARKER, b"")
     # The row store has the only copy of the tables that the DuckDB file lacks.
-    row_store = [directory / ROW_STORE_NAME] if Format.RUN_CHECKPOINTS.is_known else []
+    row_store = [directory / ROW_STORE_NAME, directory / DISCARDED_NAME] if Format.RUN_CHECKPOINTS.is_known else []
     for path in (*directory.glob(FILE_NAME + "?*"), *row_store, directory / FILE_NAME):
         with suppress(FileNotFoundError):
             path.rename(target / path.name)

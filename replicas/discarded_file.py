@@ -1,6 +1,7 @@
 """A subprocess that makes a snapshot of a DuckDB file that an instance has set aside. DuckDB may crash on that file.
 
-The first line of standard input is the cluster's root key, or empty. The file is only read.
+If the file lacks tables, the row store beside it has them all. The first line of standard input is the cluster's root
+key, or empty. The files are only read.
 """
 
 from __future__ import annotations
@@ -8,6 +9,7 @@ from __future__ import annotations
 import argparse
 import asyncio
 import dataclasses
+import shutil
 import sys
 import tempfile
 import time
@@ -22,7 +24,12 @@ from aurora_mysql.encryption.core_dumps import disable_core_dumps
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.columnstore.connection import open_read_only
 from aurora_mysql.engine.columnstore.database import UNCOPIED_KEY
+from aurora_mysql.engine.engine import Engine
+from aurora_mysql.engine.options import EngineOptions
+from aurora_mysql.engine.rowstore.catch_up import RedoSource
+from aurora_mysql.engine.rowstore.store_file import FILE_NAME as ROW_STORE_NAME
 from aurora_mysql.errors import AuroraError, CorruptRecordError, DamagedFileError, StorageError
+from aurora_mysql.sql.builtins.bootstrap import bootstrap
 from aurora_mysql.storage.cache.block_file import INCOMPLETE_MARKER
 from aurora_mysql.storage.cache.fetcher import ChunkFetcher, StoredFile
 from aurora_mysql.storage.cache.geometry import list_pages, locate_page
@@ -36,6 +43,7 @@ from aurora_mysql.util.private_files import keep_files_private
 from aurora_mysql.util.redaction import redact
 from aurora_mysql.util.unused_packages import hide_pandas
 from replicas.proof import read_last_commit, verify_checkpoint
+from replicas.run_checkpoints import RunCheckpoints
 
 
 def save_file(store: CheckpointStore, path: Path, first_lsn: Lsn, name: str) -> None:
@@ -58,14 +66,38 @@ def save_file(store: CheckpointStore, path: Path, first_lsn: Lsn, name: str) -> 
         with open_read_only(scratch / path.name, store.root, stored_file) as connection:
             lsn, time_us = read_last_commit(connection)
             uncopied = connection.execute("SELECT v FROM aurora_meta WHERE k = $1", [UNCOPIED_KEY]).fetchall()
-        if uncopied and msgpack.unpackb(uncopied[0][0]):
-            raise StorageError("it lacks the tables that had no columnar copy, which only the row store beside it has")
         if lsn < first_lsn:
             raise StorageError(f"it ends at LSN {lsn}, before the discarded commits")
+        if uncopied and msgpack.unpackb(uncopied[0][0]):
+            asyncio.run(_save_runs(store, path, scratch, name))
+            return
         now_us, root_id, formats = time.time_ns() // 1000, store.chunks.codec.root_id, store.formats.read().active
         state = Checkpoint(lsn, file.size(), now_us, store.cluster_id, names, time_us, root=root_id, formats=formats)
         asyncio.run(verify_checkpoint(store, state, scratch, None))
         store.add_snapshot(name, dataclasses.replace(state, proved=True), (), lambda: (state.lsn, state.time_us))
+
+
+async def _save_runs(store: CheckpointStore, path: Path, scratch: Path, name: str) -> None:
+    """Save the row store, which must have the same commits as the file with its catalog, because the redo is gone."""
+    if not path_checks.exists(rows := path.with_name(ROW_STORE_NAME)):
+        raise StorageError("it lacks some tables, and so does its directory")
+    for one in (path, rows):
+        shutil.copyfile(one, scratch / one.name)
+    options = EngineOptions(duckdb_threads=1, core_threads=1, root_key=store.root, formats=store.formats)
+    redo = RedoSource(store.cluster_id, lambda *_: iter(()), store)
+    engine = await Engine.open(scratch, instance_id="", options=options, bootstrap=bootstrap, redo=redo)
+    try:
+        engine.row_store.mark_current()
+        await engine.row_store.wait_until_caught_up()
+        if (shared := engine.row_store.file.shared) is None or engine.row_store.exporter.list_missing():
+            raise StorageError("the instance has not saved all its tables at the same commit, as after a crash")
+        runs = RunCheckpoints(engine, shared, lambda *_: ())
+        with ExitStack() as pins:
+            state = await asyncio.to_thread(runs.upload, *await runs.export(), pins)
+            await verify_checkpoint(store, state, scratch, None)
+            store.add_snapshot(name, dataclasses.replace(state, proved=True), (), lambda: (state.lsn, state.time_us))
+    finally:
+        await engine.close()
 
 
 def _read_chunks(file: DatabaseFile) -> Iterator[bytes]:

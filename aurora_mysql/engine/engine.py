@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -65,6 +66,8 @@ from aurora_mysql.util.threads import ThreadPool, create_on_thread
 _MAX_THREADS = 256
 #: The core's threads share one latch, so more of them would mostly wait for each other.
 _MAX_CORE_THREADS = 8
+#: A shutdown waits this long for the applier if some tables have no columnar copy.
+_LAST_APPLY_S = 2.0
 
 log = logging.getLogger(__name__)
 
@@ -553,6 +556,9 @@ class Engine:
         self.read_views.release_all()
         self.become_reader()
         self.collector.close()
+        if self.column_store.uncopied:  # the file and the saved row store then form a state without any redo
+            with suppress(TimeoutError, StorageError):  # the next start applies the rest
+                await asyncio.wait_for(self.apply_queue.flush(self.collector.lsn), _LAST_APPLY_S)
         self.column_store.file.stop_waiting()
         self.index_keeper.stop()
         await self.row_store.close()

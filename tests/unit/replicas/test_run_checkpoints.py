@@ -5,6 +5,7 @@ import errno
 import random
 import shutil
 import threading
+from contextlib import nullcontext
 from dataclasses import replace
 from types import SimpleNamespace
 
@@ -29,6 +30,7 @@ from aurora_mysql.storage.chunks.store import ChunkStore, to_object_key
 from aurora_mysql.util.formats import Format
 from replicas import run_publisher
 from replicas.bootstrap import FILE_NAME as DUCKDB_FILE
+from replicas.discarded_file import save_file
 from replicas.rebuild import verify_runs
 from tests.support.engine_world import until
 from tests.support.exhaustive import mark_variants
@@ -192,6 +194,30 @@ def test_a_snapshot_keeps_its_runs_in_an_export_and_under_another_key(tmp_path, 
             await world.restore(checkpoint=replace(checkpoint, runs=copy.runs))
 
     with_run_world(tmp_path, run_checkpoints, work)
+
+
+@pytest.mark.parametrize("is_saved", [True, False])
+def test_set_aside_files_become_a_snapshot_if_they_have_the_same_commit(tmp_path, run_checkpoints, is_saved):
+    async def work(world):
+        writer = await world.add_writer()
+        await writer.drop_copy()
+        writer.volume.id = "cluster"
+        await writer.restart()
+        await writer.engine.row_store.saver.save(5)
+        await writer.run("DELETE FROM t WHERE id > 9")
+        if is_saved:
+            await writer.engine.row_store.saver.save_for_shutdown()
+        await writer.stop()
+        store, path = world.open_store(), writer.path / DUCKDB_FILE
+        before = {one: one.read_bytes() for one in (path, writer.path / ROW_STORE)}
+        with nullcontext() if is_saved else pytest.raises(StorageError, match="not saved all its tables"):
+            await asyncio.to_thread(save_file, store, path, 1, "lost")
+        assert before == {one: one.read_bytes() for one in before} and len(store.snapshots()) == is_saved
+        for snapshot in store.snapshots():
+            assert await world.restore(checkpoint=snapshot, lsn=snapshot.lsn) == ROWS[:10]
+        await writer.start()
+
+    with_run_world(tmp_path, run_checkpoints, work, RootKey.generate())
 
 
 def test_a_name_that_looks_like_a_storage_name_loses_no_table(tmp_path, run_checkpoints):
