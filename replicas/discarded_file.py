@@ -93,7 +93,7 @@ async def _save_runs(store: CheckpointStore, path: Path, scratch: Path, name: st
             raise StorageError("the instance has not saved all its tables at the same commit, as after a crash")
         runs = RunCheckpoints(engine, shared, lambda *_: ())
         with ExitStack() as pins:
-            state = await asyncio.to_thread(runs.upload, *await runs.export(), pins)
+            state = await asyncio.to_thread(runs.upload, *await runs.export(), pins, is_set_aside=True)
             await verify_checkpoint(store, state, scratch, None)
             store.add_snapshot(name, dataclasses.replace(state, proved=True), (), lambda: (state.lsn, state.time_us))
     finally:

@@ -58,15 +58,20 @@ class RunCheckpoints:
             raise CheckpointBlockedError("the row store doesn't have all tables")
         return export, await self._engine.describe_state()
 
-    def upload(self, export: Export, state: AppliedState, pins: ExitStack) -> Checkpoint:
-        """Store and pin a checkpoint. This blocks, and any thread may call it. Raises StorageError or OSError."""
+    def upload(self, export: Export, state: AppliedState, pins: ExitStack, *, is_set_aside: bool = False) -> Checkpoint:
+        """Store and pin a checkpoint. This blocks, and any thread may call it. Raises StorageError or OSError.
+
+        A state that `is_set_aside` belongs to another history than the cluster's.
+        """
         store, metadata = self._store, state.metadata
         if store.location.is_bucket:
             store.location.bucket.check_owner(store.cluster_id)
-        if not self.is_required:
+        # These states may lack all their parts, which could be more than the disk holds.
+        if not self.is_required or is_set_aside or store.origin.find_store() is not None:
             self._shared.check_room(export.files)
+        if not self.is_required:
             log.info("storing the first checkpoint of runs")
-        has_loss = store.loss_marker.is_set()
+        has_loss = not is_set_aside and store.loss_marker.is_set()
         try:
             runs = upload_runs(self._shared, export, self._read_redo, state.lsn, pins, is_required=True)
         except FetchError as error:

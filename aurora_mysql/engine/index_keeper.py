@@ -22,6 +22,8 @@ REVIEW_INTERVAL_S = 1.0
 UNCOVERED_S = 30.0
 #: After an attempt to create the indexes of a large table, they don't change for this long.
 SETTLE_S = 600.0
+#: After an old transaction has prevented an index, none is tried for this long, since each attempt merges a delta.
+_RETRY_S = 10.0
 #: The slow lookups after which keys are sorted. That costs about twenty scans, and the row store rarely declines.
 _SLOW_SCANS, _SLOW_SCANS_IF_SERVED = 2, 20
 #: An index of random text keys takes about this much memory for each row.
@@ -38,6 +40,7 @@ class IndexKeeper:
         self._get_coverage, self._max_bytes = get_coverage, max_bytes
         self._uncovered_since_s: dict[str, float] = {}
         self._settled_at_s: dict[str, float] = {}
+        self._retry_at_s = 0.0
         self._task: asyncio.Task[None] | None = None
 
     def start(self) -> None:
@@ -71,7 +74,9 @@ class IndexKeeper:
                     await self._queue.run(self._applier.set_indexed, table, False)
             elif name in self._uncovered_since_s and self._should_create(table, tables, now_s):
                 await self._queue.run(self._applier.set_indexed, table, True)
-                if not self._applier.has_delayed_index and (indexes.is_large(name) or name in indexes.unindexed):
+                if self._applier.has_delayed_index:
+                    self._retry_at_s = now_s + _RETRY_S
+                elif indexes.is_large(name) or name in indexes.unindexed:
                     self._settled_at_s[name] = now_s + SETTLE_S
 
     async def prepare_lookup(self, ctx: Interruptible, table: Table, column: str) -> None:
@@ -91,6 +96,8 @@ class IndexKeeper:
 
     def _should_create(self, table: Table, tables: list[Table], now_s: float) -> bool:
         indexes, name = self._indexes, table.storage_name
+        if now_s < self._retry_at_s:
+            return False
         if not indexes.is_large(name):
             return True
         if not list_lookup_keys(table) or now_s - self._uncovered_since_s[name] < UNCOVERED_S:

@@ -73,6 +73,8 @@ _ROWS_PER_MEMORY_CHECK, _TABLES_PER_MEMORY_CHECK = 5000, 4
 _LARGE_BATCH_ROWS, _LARGE_BATCH_BYTES = 10_000, 1 << 20
 #: A schema change of tables with at most this many rows needs no check of the memory.
 _SMALL_TABLE_ROWS = 1000
+#: The creation of an index holds up the applier this long for older transactions, which may always overlap.
+_READ_WAIT_S, _READ_POLL_S = 0.5, 0.005
 #: Scattered updates make all row groups due for compaction at once, and rewriting them together would double the file.
 #: A task rewrites up to three row groups, and frees at least one.
 _ROWS_PER_VACUUM_TASK, _MAX_VACUUM_TASKS = 200_000, 3
@@ -310,7 +312,7 @@ class Applier:
         self.merge([name])
         # When such a transaction ends, DuckDB 2.0.1 may remove the rows that were deleted meanwhile from the new index,
         # and fails fatally because that never had them.
-        self.has_delayed_index = is_indexed and self.oldest_read_start_s <= self._committed_s
+        self.has_delayed_index = is_indexed and not self._wait_for_older_reads()
         if self.has_delayed_index:
             return
         with store.working():
@@ -331,6 +333,15 @@ class Applier:
         self._committed_delta_tables = self._delta_tables.prepared
         self.unevictable_bytes = store.unevictable_bytes()
         self._baseline_bytes = min(self._baseline_bytes, self.unevictable_bytes)
+
+    def _wait_for_older_reads(self) -> bool:
+        """Return False if a transaction from before the last commit stays open for long."""
+        deadline_s = time.monotonic() + _READ_WAIT_S
+        while self.oldest_read_start_s <= self._committed_s:
+            if time.monotonic() >= deadline_s:
+                return False
+            time.sleep(_READ_POLL_S)
+        return True
 
     def drop_copy(self, table_id: int) -> None:
         """Drop the columnar copy of a table, unless another definition shares it."""

@@ -18,7 +18,6 @@ from aurora_mysql.catalog.model import CatalogDelta
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.rowstore import store_file, table_copy
 from aurora_mysql.engine.rowstore.exporter import Exporter
-from aurora_mysql.engine.rowstore.shared_files import SharedFiles
 from aurora_mysql.engine.rowstore.store_file import FILE_NAME as ROW_STORE
 from aurora_mysql.engine.transaction import table_loads
 from aurora_mysql.errors import DamagedFileError, MySQLError, StorageError
@@ -120,7 +119,7 @@ def test_only_the_conversion_leaves_the_reserve_of_the_disk_free(tmp_path, run_c
 
         await writer.insert(300, 600)
         assert not await take_with_free(2 * 10**9 + 500_000) and "storing the first" not in caplog.text
-        assert "stay DuckDB files for now: both forms of the rows need" in caplog.text
+        assert "stay DuckDB files for now: the runs need" in caplog.text
         assert await take_with_free(3 * 10**9)
         converted = writer.checkpoints.all()[0]
         assert await take_with_free(10**9)
@@ -271,7 +270,7 @@ def test_a_checkpoint_during_a_rewrite_of_the_rows_is_complete(tmp_path, run_che
 
 def test_a_clone_keeps_its_origin_until_it_has_the_runs(tmp_path, run_checkpoints, monkeypatch):
     async def work(world):
-        store = (writer := await world.add_writer()).checkpoints
+        store = (await world.add_writer()).checkpoints
         checkpoint, write = store.all()[0], LocalBlobStore.write
 
         def refuse_parts(zone, key, data):
@@ -292,10 +291,26 @@ def test_a_clone_keeps_its_origin_until_it_has_the_runs(tmp_path, run_checkpoint
             with monkeypatch.context() as patch, pytest.raises(StorageError, match="or add a bucket"):
                 patch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(total=10**10, free=2 * 10**9 + 500_000))
                 OriginCopier(clone).copy()
-            SharedFiles(clone, is_required=True)._put(writer.file.store.list_files(), None)
             assert clone.chunks.list_stored().isdisjoint(checkpoint.runs.parts)
             OriginCopier(clone).copy()
         assert clone.origin.find_store() is None and await world.restore(store=clone) == ROWS
+
+    with_run_world(tmp_path, run_checkpoints, work)
+
+
+def test_a_checkpoint_has_its_own_parts_and_fills_no_disk_for_them(tmp_path, run_checkpoints, monkeypatch):
+    async def work(world):
+        writer = await world.add_writer()
+        store, parts = writer.checkpoints, writer.checkpoints.all()[0].runs.parts
+        assert all(store.chunks.share_with(store.origin.links, name) for name in parts)
+        delete_chunks(world, parts)
+        await writer.run("CREATE DATABASE e")
+        with monkeypatch.context() as patch, pytest.raises(StorageError, match="on the disk, or a bucket"):
+            patch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(total=10**10, free=2 * 10**9 + 500_000))
+            await writer.checkpointer.take()
+        await writer.checkpointer.take()
+        store.origin.end()
+        assert await world.restore() == ROWS
 
     with_run_world(tmp_path, run_checkpoints, work)
 

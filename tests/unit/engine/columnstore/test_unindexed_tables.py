@@ -146,7 +146,7 @@ def test_an_index_waits_for_the_transactions_that_see_deleted_rows(server):
         cursor.execute("ROLLBACK")
         engine.column_store.release(cursor)
         update()
-        run(server, keeper.review(time.monotonic()))
+        run(server, keeper.review(time.monotonic() + 60))
         assert table.storage_name not in applier.indexes.unindexed
         assert query(session, in_duckdb("SELECT total FROM s WHERE id = 1")) == [(3,)]
 
