@@ -77,7 +77,8 @@ class RestoredRuns:
 
     def _query(self, table: Table, selection: str, clauses: str) -> list[tuple[int]]:
         with self._open(table) as (source, slots):
-            return slots.cursor.sql(f"{selection} FROM {put_source(slots, source.layout, source)} {clauses}").fetchall()
+            relation = put_source(slots, source.layout, source)
+            return list(slots.cursor.sql(f"{selection} FROM {relation} {clauses}").fetchall())
 
     @contextmanager
     def _open(self, table: Table) -> Iterator[tuple[RunSource, ArrowSlots]]:

@@ -20,7 +20,12 @@ CAUGHT = "which is a bug or a fault of the memory"
 ALL_ROWS = "SELECT * FROM d.t ORDER BY id"
 
 
-def test_wrong_flushes_and_merges_are_caught_and_lose_no_row(tmp_path, run_checkpoints, monkeypatch):
+@pytest.mark.parametrize(
+    "bugs",
+    [["drop in a flush", "revive in a merge"], pytest.param(BUGS, marks=pytest.mark.exhaustive)],
+    ids=["two", "all"],
+)
+def test_wrong_flushes_and_merges_are_caught_and_lose_no_row(tmp_path, run_checkpoints, monkeypatch, bugs):
     monkeypatch.setenv("AURORA_MYSQL_TEST_RUN_BUGS", "1")
     monkeypatch.setenv("AURORA_MYSQL_PREVIEW_COPIES", "off")
     config = create_encryption_config(tmp_path)
@@ -47,7 +52,7 @@ def test_wrong_flushes_and_merges_are_caught_and_lose_no_row(tmp_path, run_check
                 cluster.wait_caught_up()
                 ask_process(cluster.data_dir, name, "checkpoint", 120)
 
-        for count, bug in enumerate(BUGS, 1):
+        for count, bug in enumerate(bugs, 1):
             change(f"REPLACE INTO d.t VALUES ('{bug}', 0)")
             if bug.startswith("revive"):
                 change(f"DELETE FROM d.t WHERE id = '{bug}'")

@@ -14,6 +14,7 @@ from aurora_mysql.engine.ordering import load_collation
 from aurora_mysql.engine.rowstore import catch_up, layout, load_policy, save_schedule, table_copy
 from aurora_mysql.engine.rowstore.store_file import FILE_NAME, NEWEST
 from aurora_mysql.engine.transaction.row_reads import read_row
+from aurora_mysql.engine.verify import check_row_store
 from aurora_mysql.errors import QuorumLostError
 from aurora_mysql.redo.codec import encode_commit
 from tests.support.engine_world import until
@@ -74,7 +75,9 @@ def test_the_store_follows_writes_and_schema_changes_across_crashes(seed, tmp_pa
 
 
 @pytest.mark.parametrize("collation", ["latin1_general_ci", "latin1_general_cs", "latin1_swedish_ci"])
-def test_a_table_that_was_saved_in_the_order_of_release_0_6_is_loaded_again(collation, tmp_path, monkeypatch):
+def test_an_index_that_was_saved_in_the_order_of_release_0_6_is_built_again(collation, tmp_path, monkeypatch, caplog):
+    caplog.set_level("INFO")
+
     async def work(instance):
         with monkeypatch.context() as patch:
             patch.setattr(layout, "LATIN1_ORDERS", ())
@@ -86,8 +89,11 @@ def test_a_table_that_was_saved_in_the_order_of_release_0_6_is_loaded_again(coll
         for _ in range(2):
             await instance.restart()
             await instance.load()
+            stored = instance.get_stored()
+            await until(lambda stored=stored: not stored.copy.native.has_unbuilt_indexes)
             await instance.assert_stored()
-            assert instance.loads == ["t", "t"]
+            assert await check_row_store(instance.engine, instance.session.ctx, stored.keys.table) == []
+            assert instance.loads == ["t"] and caplog.text.count("its indexes are built again") == 1
             await instance.save()
 
     with_restartable(tmp_path, work)
