@@ -192,7 +192,13 @@ class Clients:
         tables = ["account", "progress", "bulk", "journal", *["item"] * self._history.has_items]
         while True:
             if self.is_upgraded:
-                has_copy = compare_forms(session, f"bank.{self._rng.choice(tables)}")
+                try:
+                    has_copy = compare_forms(session, f"bank.{self._rng.choice(tables)}")
+                except pymysql.MySQLError as error:
+                    # A transaction on a reader holds no metadata lock, so a column may be dropped meanwhile.
+                    if error.args[0] != ER.BAD_FIELD_ERROR or query(session, "SELECT @@innodb_read_only") != [(1,)]:
+                        raise
+                    return
                 self._count(self.counts, "tables with equal copies and runs" if has_copy else "tables without a copy")
             yield 2.0
 
