@@ -198,7 +198,7 @@ class Clients:
                     # A transaction on a reader holds no metadata lock, so a column may be dropped meanwhile.
                     if error.args[0] != ER.BAD_FIELD_ERROR or query(session, "SELECT @@innodb_read_only") != [(1,)]:
                         raise
-                    return
+                    return  # a new session has neither the open transaction nor the changed variable
                 self._count(self.counts, "tables with equal copies and runs" if has_copy else "tables without a copy")
             yield 2.0
 

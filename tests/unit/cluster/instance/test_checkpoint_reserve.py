@@ -29,7 +29,8 @@ class Writer:
         self.volume = SimpleNamespace(vdl=0, usage=VolumeSize(), has_free_space=True)
         instance = self.instance = Mock(config=ClusterConfig(), engine=AsyncMock(), data_bytes=AsyncMock())
         instance.directory.root, instance.locator.node_dir.exists = root, False
-        instance.checkpoints.location.is_bucket = instance.engine.columnar_copies.may_drop = False
+        instance.checkpoints.location.is_bucket = False
+        instance.engine.columnar_copies.may_drop = False
         instance.engine.column_store.path, instance.replication.binlog = self.file, self.binlog
         instance.checkpoints.summarize = lambda: self.checkpoints
         self.reserve = CheckpointReserve(instance, self.volume)
