@@ -32,7 +32,6 @@ from aurora_mysql.storage.quorum.layout import Record
 from aurora_mysql.util import path_checks
 from aurora_mysql.util.discarded import Discarded
 from aurora_mysql.util.durable_files import make_directory, sync_directory, write_durably
-from aurora_mysql.util.formats import Format
 from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 from replicas.checked_file import CheckedFile
 from replicas.checkpointer import IN_PROGRESS_MARKER
@@ -286,7 +285,7 @@ def _set_aside(directory: Path, discarded: Discarded) -> None:
     if path_checks.exists(directory / INCOMPLETE_MARKER):
         write_durably(target / INCOMPLETE_MARKER, b"")
     # The row store has the only copy of the tables that the DuckDB file lacks.
-    row_store = [directory / ROW_STORE_NAME, directory / DISCARDED_NAME] if Format.RUN_CHECKPOINTS.is_known else []
+    row_store = [directory / ROW_STORE_NAME, directory / DISCARDED_NAME]
     for path in (*directory.glob(FILE_NAME + "?*"), *row_store, directory / FILE_NAME):
         with suppress(FileNotFoundError):
             path.rename(target / path.name)
@@ -301,7 +300,7 @@ def _discard(directory: Path, *, keeps_row_store: bool) -> None:
         fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)  # fails while another process uses the file
     if not keeps_row_store and path_checks.exists(directory / ROW_STORE_NAME):
         log.warning("the row store's file is discarded: the DuckDB file from which it was loaded is replaced")
-        remove_file(directory / ROW_STORE_NAME, may_be_last_copy=Format.RUN_CHECKPOINTS.is_known)
+        remove_file(directory / ROW_STORE_NAME, may_be_last_copy=True)
     for path in [*directory.glob(FILE_NAME + "*"), directory / IN_PROGRESS_MARKER, directory / HISTORY_NAME]:
         path.unlink(missing_ok=True)
     shutil.rmtree(directory / "spill", ignore_errors=True)

@@ -1,4 +1,4 @@
-"""Takes checkpoints of a running instance: it stores the changed chunks of its DuckDB file, and verifies them."""
+"""Takes checkpoints of a running instance: it stores what has changed, and has a subprocess verify the result."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import logging
 import shutil
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import ExitStack, asynccontextmanager, nullcontext, suppress
+from contextlib import ExitStack, asynccontextmanager, suppress
 from functools import partial
 
 from aurora_mysql.engine.engine import Engine
@@ -18,12 +18,10 @@ from aurora_mysql.storage.cache.upload import upload_checkpoint
 from aurora_mysql.storage.checkpoints.retention import is_mostly_new, is_proof_due, list_changed_chunks
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.checkpoints.sweep import Sweeper
-from aurora_mysql.util.lsn import ZERO_LSN, Lsn
+from aurora_mysql.util.lsn import Lsn
 from aurora_mysql.util.threads import ThreadPool, create_on_thread
-from replicas.continuation import continue_checkpoint, remove_continuation_files
 from replicas.proof import PROOF_PREFIX, verify_checkpoint
 from replicas.run_checkpoints import RunCheckpoints
-from replicas.run_publisher import RunPublisher
 from replicas.shared_runs import ReadRedo
 
 log = logging.getLogger(__name__)
@@ -37,42 +35,33 @@ SMALL_FILE_BYTES = 64 << 20
 _PROOF_CPU_SHARE, _SHORT_PROOF_S = 0.1, 5.0
 #: After this many blocked or damaged checkpoints in a row, another instance should try.
 _MAX_FAILURES = 3
-#: A request waits this long for a takeover, and then has the last checkpoint continued.
-_TAKEOVER_WAIT_S = 120.0
+#: Release 0.6 may have left this directory of temporary files.
+_CONTINUATION_DIRECTORY = "continuation"
 
 
 class Checkpointer:
     """Takes checkpoints of `engine` on request, one at a time, while reads and writes continue.
 
-    The changed blocks of each are checked before it is published. A proof reads all tables: at once if that costs
-    little more, and otherwise in the background. The store keeps the newest proved checkpoint and all later redo.
+    A checkpoint consists of the runs of all tables. Until the cluster may use that format, and this instance has
+    compared its runs with DuckDB's tables, it is the DuckDB file instead.
 
-    Each instance lays out its blocks in its own way, so a *takeover* from another instance stores and proves the whole
-    file. It runs in the background, and until it ends, a subprocess applies the redo to the last checkpoint instead.
-
-    With `read_redo`, a checkpoint also has the runs of the large tables. Once the cluster may and the row store has all
-    tables, the runs take the file's place for good, and no instance needs a takeover.
+    Each is checked before it is published. A proof reads all rows: at once if that costs little more, and otherwise in
+    the background. The store keeps the newest proved checkpoint and all later redo.
     """
 
     def __init__(self, engine: Engine, store: CheckpointStore, read_redo: ReadRedo | None = None) -> None:
         shared = engine.row_store.file.shared
-        self._runs = None if shared is None or read_redo is None else RunPublisher(engine.row_store, shared, read_redo)
-        self._run_checkpoints = RunCheckpoints(engine, shared, read_redo) if shared and read_redo else None
+        self._runs = RunCheckpoints(engine, shared, read_redo) if shared and read_redo else None
         if read_redo is None and engine.columnar_copies.may_drop:
             # This is the first checkpoint of a new volume. The engine gets no commits, so the runs need no redo.
-            self._run_checkpoints = RunCheckpoints(engine, SharedFiles(store, is_required=True), lambda *_: ())
+            self._runs = RunCheckpoints(engine, SharedFiles(store, is_required=True), lambda *_: ())
         self._engine, self._store, self._file = engine, store, engine.column_store.file
         self._lock, self._threads = asyncio.Lock(), ThreadPool(2, "checkpoint")
         self._next_proof_s, self._failures, self._is_suspect = 0.0, 0, False
         #: The proof that is running in the background, or the last one.
         self.proof: asyncio.Task[None] | None = None
-        #: The takeover whose result no request has seen yet.
-        self.takeover: asyncio.Task[None] | None = None
-        self._continuation: asyncio.Task[None] | None = None
-        self._continued_lsn = ZERO_LSN
-        self._may_continue = False
         self._sweeper = Sweeper(store)
-        remove_continuation_files(engine)
+        shutil.rmtree(engine.directory / _CONTINUATION_DIRECTORY, ignore_errors=True)
         for directory in engine.directory.glob(f"{PROOF_PREFIX}*"):  # a proof has been killed
             shutil.rmtree(directory, ignore_errors=True)
 
@@ -80,16 +69,22 @@ class Checkpointer:
     def rank(self) -> int:
         """The instance with the highest rank has the least to store. 0 asks for another, and 1 is that of a small file.
 
-        Only a file with a recent checkpoint's layout is cheap. An instance that is taking over keeps the task.
+        That is the instance whose files a recent checkpoint has.
         """
         if self._failures >= _MAX_FAILURES:
             return 0
-        if (runs := self._run_checkpoints) is not None and runs.is_required:
+        if (runs := self._runs) is not None and runs.is_required:
+            if self._engine.copy_keeper.list_unverified():
+                return 0
             return 1 if self._engine.row_store.file.run_bytes <= SMALL_FILE_BYTES else 2 + runs.own_lsn
-        return 1 if self._file.size() <= SMALL_FILE_BYTES else 2 + max(self._file.base_lsn, self._continued_lsn)
+        return 1 if self._file.size() <= SMALL_FILE_BYTES else 2 + self._file.base_lsn
+
+    def describe_problem(self) -> str:
+        """Say what keeps this instance's runs out of checkpoints until an operator acts, or return an empty string."""
+        return self._engine.copy_keeper.describe_difference() or ("" if self._runs is None else self._runs.shortage)
 
     async def take(self, *, needs_proof: bool = False) -> Lsn:
-        """Publish a checkpoint at the visible LSN, unless a complete one exists already. That may get newer runs.
+        """Publish a checkpoint at the visible LSN, unless a complete one exists already.
 
         With `needs_proof` it is proved if the rate limit allows, so that the earlier ones and their redo can go.
 
@@ -100,73 +95,28 @@ class Checkpointer:
             StorageError: if the file can't be stored or verified. Earlier checkpoints are unaffected.
         """
         async with self._lock:
-            if self.takeover is not None and self.takeover.done():
-                await self._finish_takeover()
             lsn = self._engine.visible_lsn
-            if self.takeover is not None and await asyncio.to_thread(self._find_newest_complete_lsn) < lsn:
-                await self._take_over_or_continue(needs_proof)
-            # An earlier request's takeover may just have ended, and it has published only that request's LSN.
-            if self.takeover is None and await asyncio.to_thread(self._find_newest_complete_lsn) < lsn:
+            if await asyncio.to_thread(self._find_newest_complete_lsn) < lsn:
                 await self._take_next(needs_proof)
-            elif self.takeover is None and self._runs is not None and not needs_proof:
-                await self._runs.replace_if_behind()
             self._sweeper.start_if_due()
-            if self.takeover is None and self._may_prove():
+            if self._may_prove():
                 self.proof = asyncio.create_task(self._prove_if_due(needs_proof), name="checkpoint-proof")
             return await asyncio.to_thread(self._store.oldest_lsn)
 
     def stop(self) -> None:
         self._sweeper.stop()
-        for task in filter(None, (self.proof, self.takeover, self._continuation)):
-            task.cancel()
+        if self.proof is not None:
+            self.proof.cancel()
 
     async def _take_next(self, needs_proof: bool) -> None:
-        if (runs := self._run_checkpoints) is not None and await runs.should_take():
+        if (runs := self._runs) is not None and await runs.should_take():
             try:
                 return await self._publish_or_clean_up(partial(self._publish_runs, runs, needs_proof))
             except StorageError as error:
                 if runs.is_required:
                     raise
                 log.warning("the checkpoints stay DuckDB files for now: %s", error)
-        if not await asyncio.to_thread(self._needs_takeover):
-            return await self._publish_or_clean_up(partial(self._publish, needs_proof))
-        return await self._take_over_or_continue(needs_proof)
-
-    def _needs_takeover(self) -> bool:
-        base = self._store.find_base(self._file.base_lsn)
-        return base is not None and base.size_bytes > SMALL_FILE_BYTES and base.lsn != self._file.base_lsn
-
-    async def _take_over_or_continue(self, needs_proof: bool) -> None:
-        if self.takeover is None:
-            self._may_continue, self._continuation = True, None
-            publish = partial(self._publish, needs_proof)
-            self.takeover = asyncio.create_task(self._publish_or_clean_up(publish), name="checkpoint-takeover")
-            await asyncio.wait([self.takeover], timeout=_TAKEOVER_WAIT_S)
-        if self._may_continue and not self.takeover.done():
-            lsn = self._engine.visible_lsn
-            task = self._continuation = asyncio.create_task(continue_checkpoint(self._engine, self._store, lsn))
-            await asyncio.wait([task])
-            if not task.cancelled():
-                if (error := task.exception()) is None:
-                    self._continued_lsn = lsn
-                    log.info("continued the last checkpoint to LSN %d while this instance's file is stored", lsn)
-                    return
-                log.warning("the last checkpoint can't be continued, so this instance's file is awaited: %s", error)
-        await self._finish_takeover()
-
-    async def _finish_takeover(self) -> None:
-        assert self.takeover is not None
-        try:
-            await self.takeover
-        finally:
-            self.takeover = self._continuation = None
-
-    async def _stop_continuing(self) -> None:
-        """End the subprocess, which could otherwise replace this instance's manifest with one for the same LSN."""
-        self._may_continue = False
-        if self._continuation is not None:
-            self._continuation.cancel()
-            await asyncio.wait([self._continuation])
+        return await self._publish_or_clean_up(partial(self._publish_file, needs_proof))
 
     def _find_newest_complete_lsn(self) -> Lsn:
         """Return -1 if there is no checkpoint. Raises StorageError if nothing may be published."""
@@ -198,6 +148,7 @@ class Checkpointer:
 
     async def _publish_runs(self, runs: RunCheckpoints, needs_proof: bool) -> None:
         store, began_s, is_first = self._store, time.monotonic(), not runs.is_required
+        await self._engine.copy_keeper.verify_tables()
         async with self._pinning(partial(runs.upload, *await runs.export())) as new:
             base = await asyncio.to_thread(store.find_newest, lambda one: one.is_verified and one.has_only_runs)
             is_proved = base is None or self._should_prove_now(new, base, needs_proof)
@@ -211,15 +162,12 @@ class Checkpointer:
         added = len(set(new.all_chunks).difference(() if base is None else base.all_chunks))
         _log_checkpoint(new, added, began_s)
 
-    async def _publish(self, needs_proof: bool) -> None:
+    async def _publish_file(self, needs_proof: bool) -> None:
         store, began_s = self._store, time.monotonic()
         if self._engine.column_store.uncopied:
             raise StorageError("this instance's DuckDB file lacks some tables")
-        export = None if self._runs is None else await self._runs.export()
         frozen, lsn, time_us = await self._engine.freeze_file()
-        upload = partial(upload_checkpoint, self._file, frozen, store, in_batches=self.takeover is not None)
-        pinning_runs = nullcontext() if self._runs is None else self._pinning(partial(self._runs.upload, export, lsn))
-        async with self._pinning(upload) as names, pinning_runs as runs:
+        async with self._pinning(partial(upload_checkpoint, self._file, frozen, store)) as names:
             now_us, root_id = time.time_ns() // 1000, store.chunks.codec.root_id
             formats = store.formats.read().active
             new = Checkpoint(
@@ -228,16 +176,8 @@ class Checkpointer:
             base = await asyncio.to_thread(store.find_base, self._file.base_lsn)
             changed = range(len(names)) if base is None else await asyncio.to_thread(list_changed_chunks, new, base)
             is_proved = base is None or await asyncio.to_thread(self._should_prove_now, new, base, needs_proof)
-            if not is_proved:
-                await verify_checkpoint(store, new, self._engine.directory, changed)
-            # After later checkpoints, this one is retained as the base of the next only if it is the newest proved one.
-            if is_proved := is_proved or self._continuation is not None:
-                await self._prove(new)
-            await self._stop_continuing()
-            now_us = time.time_ns() // 1000
-            new = dataclasses.replace(new, created_us=now_us, proved=is_proved, checked=not is_proved, runs=runs)
-            if self._runs is not None and runs is not None:
-                self._runs.record_checkpoint(lsn)
+            await (self._prove(new) if is_proved else verify_checkpoint(store, new, self._engine.directory, changed))
+            new = dataclasses.replace(new, created_us=time.time_ns() // 1000, proved=is_proved, checked=not is_proved)
             await asyncio.to_thread(store.publish, new)
         await asyncio.to_thread(self._file.record_checkpoint, lsn)
         _log_checkpoint(new, len(changed), began_s)
@@ -284,7 +224,8 @@ class Checkpointer:
         now_us, window_us = time.time_ns() // 1000, round(store.retention.window_s * 1e6)
         if newest is None or not (is_needed or is_proof_due(newest, proved, now_us, window_us)):
             return None
-        return pins.enter_context(store.pin(lambda kept: kept[0] if kept else newest))
+        # A proof of a large database takes so long that the redo since its checkpoint could fill the six copies.
+        return pins.enter_context(store.pin(lambda kept: kept[0] if kept else newest, keeps_redo=False))
 
     @asynccontextmanager
     async def _pinning[T](self, work: Callable[[ExitStack], T]) -> AsyncIterator[T]:

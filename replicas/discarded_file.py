@@ -91,6 +91,7 @@ async def _save_runs(store: CheckpointStore, path: Path, scratch: Path, name: st
         await engine.row_store.wait_until_caught_up()
         if (shared := engine.row_store.file.shared) is None or engine.row_store.exporter.list_missing():
             raise StorageError("the instance has not saved all its tables at the same commit, as after a crash")
+        await engine.copy_keeper.verify_tables()
         runs = RunCheckpoints(engine, shared, lambda *_: ())
         with ExitStack() as pins:
             state = await asyncio.to_thread(runs.upload, *await runs.export(), pins, is_set_aside=True)

@@ -62,7 +62,7 @@ class HotBlocks:
             try:
                 async with asyncio.timeout(_TIMEOUT_S):
                     keys = await self._request(writer)
-                await warm_tables(self._row_store.list_large_tables(), keys)
+                await warm_tables(self._row_store.list_tables(), keys)
             except (OSError, EOFError, StorageError, KeyError, TypeError, ValueError) as error:
                 log.debug("%s has not named its hot blocks: %s", writer.id, type(error).__name__)
 

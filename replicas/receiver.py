@@ -31,7 +31,6 @@ from aurora_mysql.redo.frames import (
     PROTOCOL_VERSION,
     READ_VIEWS,
     REDO,
-    STORED_TABLES,
     SYNC,
     SYNCED,
     TABLES_LOCKED,
@@ -101,8 +100,6 @@ class Receiver:
         self.lag = lag
         self.session_id = str(uuid.uuid4())
         self.connected = False
-        #: True once a writer has said which tables its row store has.
-        self.knows_stored_tables = False
         self.sync = WriterSync()
         #: The VDL in the first handshake with a writer, or None until then.
         self.first_writer_vdl: Lsn | None = None
@@ -369,9 +366,6 @@ class Receiver:
                 self._report(link)
                 if engine.announced_indexes:  # their table may have been loaded since
                     apply_prepared_indexes(engine)
-            elif kind == STORED_TABLES:
-                self.knows_stored_tables = True
-                engine.row_store.warming.follow(body)
             elif kind == PREPARED_INDEXES:
                 set_prepared_indexes(engine, body)
                 self._report(link)

@@ -3,21 +3,26 @@
 from __future__ import annotations
 
 import asyncio
+import base64
 import logging
 import time
+from collections.abc import Iterator
 from contextlib import ExitStack
-from dataclasses import replace
 
 from aurora_mysql.core._native import FetchError, StoreError
 from aurora_mysql.engine.columnstore.applier import AppliedState
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.rowstore.saved_state import Export
-from aurora_mysql.engine.rowstore.shared_files import SharedFiles
+from aurora_mysql.engine.rowstore.shared_files import SharedFiles, list_parts
 from aurora_mysql.errors import CheckpointBlockedError, DamagedFileError, StorageError
+from aurora_mysql.redo.archive import archive
+from aurora_mysql.redo.header import find_first_lsn
 from aurora_mysql.storage.checkpoints.store import Checkpoint
 from aurora_mysql.storage.chunks.codec import CHUNK_BYTES
+from aurora_mysql.storage.chunks.manifest import SharedRuns
+from aurora_mysql.storage.quorum.layout import Record
 from aurora_mysql.util.formats import Format
-from replicas.run_publisher import upload_runs
+from aurora_mysql.util.lsn import Lsn
 from replicas.shared_runs import ReadRedo
 
 log = logging.getLogger(__name__)
@@ -32,6 +37,8 @@ class RunCheckpoints:
     def __init__(self, engine: Engine, shared: SharedFiles, read_redo: ReadRedo) -> None:
         self._engine, self._shared, self._store, self._read_redo = engine, shared, shared.checkpoints, read_redo
         self._loop = asyncio.get_running_loop()
+        #: Says how much space the last checkpoint has lacked, or is empty.
+        self.shortage = ""
 
     @property
     def is_required(self) -> bool:
@@ -41,12 +48,8 @@ class RunCheckpoints:
     async def should_take(self) -> bool:
         """Return True if the next checkpoint must be of this kind, or can be the first one. Raises StorageError."""
         engine = self._engine
-        if self.is_required or not Format.RUN_CHECKPOINTS.is_known:
-            return self.is_required
-        if await asyncio.to_thread(self._store.has_run_checkpoint):
-            engine.copy_keeper.allow_drops()
-        is_ready = engine.row_store.file.holds_all and not engine.copy_keeper.uncompared
-        return self.is_required or (is_ready and not engine.row_store.exporter.list_missing())
+        await engine.copy_keeper.find_run_checkpoint(self._store)
+        return self.is_required or (engine.copy_keeper.is_ready and not engine.row_store.exporter.list_missing())
 
     async def export(self) -> tuple[Export, AppliedState]:
         """Return the runs, and the rest of a state that is no older. Raises StorageError."""
@@ -54,8 +57,11 @@ class RunCheckpoints:
         await asyncio.to_thread(file.create)
         if file.store is not None:
             file.store.advance(*file.position)
-        if (export := await self._engine.row_store.exporter.export_all(_EXPORT_WAIT_S)) is None:
+        if (export := await self._engine.row_store.exporter.export(_EXPORT_WAIT_S)) is None:
             raise CheckpointBlockedError("the row store doesn't have all tables")
+        # A table that was loaded during the wait has not been compared.
+        if self._engine.copy_keeper.list_unverified():
+            raise CheckpointBlockedError("the runs of a table have not been compared with its columnar copy yet")
         return export, await self._engine.describe_state()
 
     def upload(self, export: Export, state: AppliedState, pins: ExitStack, *, is_set_aside: bool = False) -> Checkpoint:
@@ -67,13 +73,16 @@ class RunCheckpoints:
         if store.location.is_bucket:
             store.location.bucket.check_owner(store.cluster_id)
         # These states may lack all their parts, which could be more than the disk holds.
-        if not self.is_required or is_set_aside or store.origin.find_store() is not None:
-            self._shared.check_room(export.files)
+        needs_room = not self.is_required or is_set_aside or store.origin.find_store() is not None
+        shortage = self._shared.describe_shortage(export.files) if needs_room else ""
+        self.shortage = shortage if self.is_required else ""
+        if shortage:
+            raise StorageError(shortage)
         if not self.is_required:
             log.info("storing the first checkpoint of runs")
         has_loss = not is_set_aside and store.loss_marker.is_set()
         try:
-            runs = upload_runs(self._shared, export, self._read_redo, state.lsn, pins, is_required=True)
+            runs = self._upload_runs(export, state.lsn, pins)
         except FetchError as error:
             raise StorageError(f"the runs can't be read: {error}") from None
         except StoreError as error:
@@ -95,8 +104,21 @@ class RunCheckpoints:
             state.time_us,
             root=store.chunks.codec.root_id,
             formats=store.formats.read().active | {Format.RUN_CHECKPOINTS.value},
-            runs=replace(runs, has_all_tables=True, size_bytes=sum([one.size_bytes for one in export.files])),
+            runs=runs,
         )
+
+    def _upload_runs(self, export: Export, lsn: Lsn, pins: ExitStack) -> SharedRuns:
+        """Store an export with the redo that brings it to `lsn`, and add their pins."""
+        if export.last_lsn > lsn:
+            raise StorageError(f"its runs may have rows of the later commit at LSN {export.last_lsn}")
+        store, parts = self._store, tuple(list_parts(export.files))
+        with store.lock("beside_others") as check:
+            redo = tuple(store.chunks.put_all(_archive_redo(self._read_redo, export.next_lsn, lsn)))
+            pins.enter_context(store.pin_runs(parts, redo))
+            check()
+        self._shared.upload(export.store, export.files)
+        root, size_bytes = base64.b64encode(export.root).decode(), sum([one.size_bytes for one in export.files])
+        return SharedRuns(root, parts, redo, export.indexed_tables, has_all_tables=True, size_bytes=size_bytes)
 
     def record_checkpoint(self, checkpoint: Checkpoint) -> None:
         self._shared.record_checkpoint(checkpoint.lsn, is_own=True)
@@ -105,3 +127,16 @@ class RunCheckpoints:
     def own_lsn(self) -> int:
         """The last checkpoint that has this instance's files, or 0."""
         return self._shared.lsn if self._shared.is_publisher else 0
+
+
+def _archive_redo(read_redo: ReadRedo, next_lsn: Lsn, lsn: Lsn) -> Iterator[bytes]:
+    def read(first_lsn: Lsn, last_lsn: Lsn) -> Iterator[Record]:
+        record = None
+        for record in read_redo(first_lsn, last_lsn):
+            yield record
+        if record is None or record.lsn != last_lsn:
+            raise StorageError(f"the redo up to LSN {last_lsn} can't be read")
+
+    if next_lsn <= lsn:
+        first_lsn = find_first_lsn(next(read(next_lsn, next_lsn)))
+        yield from archive(read(first_lsn, lsn), first_lsn, CHUNK_BYTES)

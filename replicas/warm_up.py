@@ -40,7 +40,7 @@ class WarmUp:
 
     Attributes:
         peers: the other instances that serve clients.
-        is_overdue: this reader stays off the shared endpoints beyond `timeout_s`, because it lacks large tables.
+        is_overdue: this reader stays off the shared endpoints beyond `timeout_s`, because it lacks tables.
     """
 
     def __init__(self, engine: Engine, read_redo: ReadRedo, timeout_s: float) -> None:
@@ -81,7 +81,7 @@ class WarmUp:
             except Exception:
                 log.exception("opening the row store of a checkpoint failed unexpectedly")
             if is_filling:
-                self._warming.allow_large_loads()
+                self._warming.allow_loads()
 
     @property
     def _may_lose_tables(self) -> bool:
@@ -99,11 +99,11 @@ class WarmUp:
 
     async def _open_missing(self) -> None:
         await self._engine.row_store.wait_until_caught_up()
-        if await self._open_uncopied() or not self._warming.lacks_large_tables():
+        if await self._open_uncopied() or not self._warming.lacks_tables():
             return
         began_s = time.monotonic()
         try:
-            lsn = await self._adopter.find_newest_lsn(self._engine.row_store.file.position[0], is_needed=True)
+            lsn = await self._adopter.find_newest_lsn(self._engine.row_store.file.position[0])
             if lsn is not None and self._attempts[lsn] < _ATTEMPTS:
                 await self._adopter.adopt(lsn, replaces=False)
                 self._attempts = Counter({lsn: self._attempts[lsn] + 1})
@@ -141,17 +141,15 @@ class WarmUp:
         if await self._open_uncopied() or time.monotonic() < self._next_adoption_s:
             return
         self._next_adoption_s = time.monotonic() + _ADOPTION_INTERVAL_S / 2
-        if engine.row_store.file.holds_all and not engine.columnar_copies.may_drop:
-            with suppress(StorageError):  # the next call tries again
-                if await asyncio.to_thread(self._shared.checkpoints.has_run_checkpoint):
-                    engine.copy_keeper.allow_drops()
+        with suppress(StorageError):  # the next call tries again
+            await engine.copy_keeper.find_run_checkpoint(self._shared.checkpoints)
         if engine.row_store.file.holds_all and not engine.row_store.exporter.list_missing():
             await asyncio.to_thread(self._remove_discarded_file)
         if not self._shared.is_overflowing:
             return
         file = self._engine.row_store.file
         try:
-            # DuckDB would have to serve the read views that are older than the checkpoint.
+            # A checkpoint's runs lack the versions that older read views need.
             lsn = await self._adopter.find_newest_lsn(min(file.get_horizon_lsn(), file.position[0]))
             if lsn is not None and lsn > self._shared.lsn:
                 await self._adopter.adopt(lsn, replaces=True)
@@ -175,7 +173,7 @@ class WarmUp:
     async def wait_until_warm(self, receiver: Receiver, on_overdue: Callable[[], Awaitable[None]]) -> None:
         """Return when this instance should join the shared endpoints.
 
-        DuckDB scans a large table for each lookup, so no timeout applies to those tables while a peer has them.
+        DuckDB scans a large table for each lookup, so no timeout applies to missing tables while a peer has them.
         """
         warming, deadline_s = self._warming, time.monotonic() + self._timeout_s
         warming.update()
@@ -185,7 +183,7 @@ class WarmUp:
                 if is_late and not self.is_overdue:
                     self.is_overdue = True
                     await on_overdue()
-            elif (warming.is_warm and receiver.knows_stored_tables) or not receiver.target[0]:
+            elif warming.is_warm or not receiver.target[0]:
                 break
             elif warming.is_filling and warming.activity == Activity.BUILDING:
                 break  # no instance is faster, as after a restore

@@ -24,7 +24,6 @@ pytest_plugins = [
     "tests.support.skips",
     "tests.support.temporary_directories",
     "tests.support.tiers",
-    "tests.support.preview_formats",  # it imports one of the others
 ]
 
 

@@ -36,13 +36,13 @@ from aurora_mysql.engine.columnstore.connection import open_read_only
 from aurora_mysql.engine.columnstore.crashed_tables import decode_crashed_ids
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.columnstore.file_errors import is_spill_failure
+from aurora_mysql.engine.columnstore.local_indexes import LARGE_TABLE_ROWS
 from aurora_mysql.engine.columnstore.row_widths import VECTOR_ROWS, RowWidths
 from aurora_mysql.engine.columnstore.snapshot import describe
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.duckdb_values import convert_fetched, fetch_batches
-from aurora_mysql.engine.rowstore.load_policy import LARGE_TABLE_ROWS
 from aurora_mysql.errors import AuroraError, MySQLError, StorageError
 from aurora_mysql.redo.batch import CommitBatch
 from aurora_mysql.redo.catalog_codec import decode_catalog

@@ -213,10 +213,10 @@ def match_condition(column: Column, collation: str | None, stored: str, wanted: 
 
 
 def prefix_key_expression(
-    table: Table, column: Column, length: int, keys: Iterable[object], alias: str = "", *, is_irregular: bool
+    table: Table, column: Column, length: int, keys: Iterable[object], *, is_irregular: bool
 ) -> str:
     """Return DuckDB SQL for a column's prefix, to be compared with the normalized values `keys`."""
-    prefix, collation = prefix_expression(column, length, alias), key_collation(table, column)
+    prefix, collation = prefix_expression(column, length), key_collation(table, column)
     is_irregular = is_irregular or any(isinstance(key, str) and has_unspelled_weights(key) for key in keys)
     if needs_key_comparison(column, is_irregular=is_irregular):
         return equality_expression(collation, prefix)

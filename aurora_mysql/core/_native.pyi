@@ -1002,8 +1002,6 @@ class Table:
 
     memtable_bytes: int
     has_unbuilt_indexes: bool
-    #: The table has had a row of over 1 MiB, which only a `RunView` returns.
-    has_long_rows: bool
     #: Grows whenever the result of :meth:`sample_values` changes.
     value_stats_version: int
     #: Some rows are not on the disk, so a flush would fetch those that a change without `before` replaces.
@@ -1414,8 +1412,6 @@ class RowWriter:
     ) -> None: ...
     def link(self, links: Links, options: ProgramOptions) -> None:
         """Let the core invoke these stored programs by itself."""
-    def fork(self) -> RowWriter:
-        """Return a writer of the same statement, which can predict rows while this one is paused."""
     def start(
         self, operation: Operation, rows: Sequence[Sequence[object]], slice_s: float | None = None
     ) -> _WriterStep:

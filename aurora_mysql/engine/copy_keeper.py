@@ -1,7 +1,7 @@
 """Drops and builds an instance's columnar copies, as `copy_policy.py` decides.
 
-Once the cluster may use `Format.RUN_CHECKPOINTS`, the row store gets every table, and each is compared with its copy.
-Copies are dropped only after a checkpoint of that format exists, and usually after another comparison.
+It also compares each table that the row store has loaded from DuckDB with its copy, before a checkpoint gets its runs.
+Copies are dropped only once a checkpoint of runs exists, and usually after another comparison.
 """
 
 from __future__ import annotations
@@ -33,7 +33,8 @@ from aurora_mysql.engine.transaction.read_view import take_view
 from aurora_mysql.engine.transaction.run_reads import open_runs, read_on_worker, try_open_runs
 from aurora_mysql.engine.transaction.table_loads import require_in_row_store
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import MySQLError, StalePlanError, StorageError
+from aurora_mysql.errors import CheckpointBlockedError, MySQLError, StalePlanError, StorageError
+from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from aurora_mysql.util.formats import Format
 from aurora_mysql.util.timers import sleep_aligned
 
@@ -56,13 +57,14 @@ class CopyKeeper:
     """Belongs to the event loop, and changes one copy at a time.
 
     Attributes:
-        uncompared: the storage names of the tables whose copies this process has found, and not yet compared.
         get_pinned: returns the value of `aurora_pinned_tables`.
     """
 
     def __init__(self, engine: EngineState, applier: Applier) -> None:
         self._engine, self._applier, self._copies = engine, applier, engine.columnar_copies
-        self.uncompared: set[str] = set()
+        self._unverified = engine.row_store.unverified
+        #: The storage name and the name of the last table whose two forms have differed.
+        self._differing = "", ""
         self.get_pinned: Callable[[], str] = str
         #: That of the last transaction.
         self._session = NoSession()
@@ -76,7 +78,7 @@ class CopyKeeper:
         if self._engine.column_store.uncopied or not self._engine.options.keeps_columnar_copies:
             self.allow_drops()
         elif self._is_format_active():
-            self._hold_all()
+            self._engine.row_store.file.hold_all()
         self._task = asyncio.create_task(self._run(), name="copy-keeper")
 
     async def close(self) -> None:
@@ -86,38 +88,64 @@ class CopyKeeper:
             await asyncio.wait((self._task,))
 
     def allow_drops(self) -> None:
-        """Record that the cluster has a checkpoint of runs."""
-        if not self._engine.row_store.file.holds_all:
-            self._hold_all()
-        self._copies.may_drop = True
+        """Record that the cluster has a checkpoint of runs, and that the engine has the commits of that checkpoint."""
+        self._engine.row_store.file.hold_all()
+        self._copies.may_drop = self._engine.row_store.has_recent_redo = True
         if (shared := self._engine.row_store.file.shared) is not None:
             shared.is_required = True
         keeps_copies = self._engine.options.keeps_columnar_copies
         # The runs keep only one of the rows that share a key, so ALTER TABLE must know from the start which it reads.
         self._applier.starts_uncopied = lambda table: table.is_rebuild or not keeps_copies
 
+    async def find_run_checkpoint(self, store: CheckpointStore) -> None:
+        """Call :meth:`allow_drops` if `store` has such a checkpoint. Raises StorageError."""
+        if not self._copies.may_drop:
+            checkpoints = await asyncio.to_thread(store.summarize)
+            if any(one.has_only_runs and one.lsn <= self._engine.visible_lsn for one in checkpoints):
+                self.allow_drops()
+
+    @property
+    def is_ready(self) -> bool:
+        """True if the cluster may take a checkpoint of runs, and the loaded tables have been compared."""
+        store = self._engine.row_store
+        return store.file.holds_all and store.has_recent_redo and not self.list_unverified()
+
+    def list_unverified(self) -> set[str]:
+        """Return the storage names of the tables that keep this instance's runs out of a checkpoint."""
+        tables = self._engine.catalog.tables_by_id.values() if self._unverified.names else ()
+        # A crashed table can't be compared. It must not stop the checkpoints of a cluster that has no other kind.
+        ignored = self._engine.crashed if self._copies.may_drop else ()
+        return {table.storage_name for table in tables if table.id not in ignored} & self._unverified.names
+
+    def describe_difference(self) -> str:
+        """Name a table whose two forms differ, or return an empty string. Any thread may call this."""
+        storage_name, name = self._differing
+        return f"the columnar copy and the runs of {name} differ" if storage_name in self._unverified.names else ""
+
+    async def verify_tables(self) -> None:
+        """Compare the unverified tables now. Raises CheckpointBlockedError if one of them remains unverified."""
+        if self.list_unverified():
+            async with self._lock:
+                await self._compare_unverified()
+            if self.list_unverified():
+                raise CheckpointBlockedError("the runs of a table can't be compared with its columnar copy, or differ")
+
     def wants_checkpoint(self) -> bool:
         """Return True for a minute once only the first checkpoint of runs keeps written tables in DuckDB."""
-        is_ready = self._engine.row_store.file.holds_all and not (self._copies.may_drop or self.uncompared)
-        if not is_ready or self._applier.rows_applied < MANY_CHANGED_ROWS:
+        if self._copies.may_drop or self._applier.rows_applied < MANY_CHANGED_ROWS or not self.is_ready:
             return False
         self._ready_since_s = min(self._ready_since_s, time.monotonic())
         return time.monotonic() < self._ready_since_s + _CHECKPOINT_REQUEST_S
 
-    def _hold_all(self) -> None:
-        self._engine.row_store.hold_all()
-        self.uncompared = {table.storage_name for table in self._engine.catalog.tables_by_id.values()}
-        self.uncompared -= self._engine.column_store.uncopied.keys()
-
     def _is_format_active(self) -> bool:
         try:
-            return Format.RUN_CHECKPOINTS.is_known and self._engine.options.formats.is_active(Format.RUN_CHECKPOINTS)
+            return self._engine.options.formats.is_active(Format.RUN_CHECKPOINTS)
         except StorageError as error:
             log.debug("the formats are read again later: %s", error)
             return False
 
     async def _run(self) -> None:
-        while Format.RUN_CHECKPOINTS.is_known or self._copies.may_drop:
+        while True:
             await sleep_aligned(REVIEW_INTERVAL_S)
             try:
                 await self.review()
@@ -129,9 +157,8 @@ class CopyKeeper:
         async with self._lock:
             engine = self._engine
             if not engine.row_store.file.holds_all and await asyncio.to_thread(self._is_format_active):
-                self._hold_all()
-            if self.uncompared and not self._copies.may_drop:
-                await self._compare_all()
+                engine.row_store.file.hold_all()
+            await self._compare_unverified()
             if self._copies.may_drop:
                 self._copies.follow_catalog(engine.catalog.tables_by_id.values())
                 await self._follow_policy()
@@ -147,11 +174,16 @@ class CopyKeeper:
             if definitions[table.storage_name] == 1 and not table.is_rebuild and table.id not in self._engine.crashed
         }
 
-    async def _compare_all(self) -> None:
-        self.uncompared &= {table.storage_name for table in self._engine.catalog.tables_by_id.values()}
+    async def _compare_unverified(self) -> None:
+        engine = self._engine
+        # The redo of an earlier release could still make the two forms differ.
+        if not (self._unverified.names and engine.row_store.file.holds_all and engine.row_store.has_recent_redo):
+            return
+        names = {table.storage_name for table in engine.catalog.tables_by_id.values()}
+        self._unverified.discard(self._unverified.names - (names - engine.column_store.uncopied.keys()))
         for name, table in self._list_tables().items():
-            stored = self._engine.row_store.table(table.id)
-            is_due = name in self.uncompared and time.monotonic() >= self._copies.get_use(table).retry_at_s
+            stored = engine.row_store.table(table.id)
+            is_due = name in self._unverified.names and time.monotonic() >= self._copies.get_use(table).retry_at_s
             if is_due and stored is not None and stored.is_loaded:
                 await self._has_equal_rows(table)
 
@@ -209,7 +241,7 @@ class CopyKeeper:
         if table.id in self._engine.irregular_values.unscanned:
             return False
         # A table that outgrows the disk would keep growing during the comparison.
-        is_trusted = reason is Absence.NO_ROOM and table.storage_name not in self.uncompared
+        is_trusted = reason is Absence.NO_ROOM and table.storage_name not in self._unverified.names
         if not ((is_trusted or await self._has_equal_rows(table)) and self._serves_all_views(table)):
             return False
         self._copies.changing.add(table.storage_name)
@@ -258,7 +290,7 @@ class CopyKeeper:
         try:
             with self._reading() as tx, ExitStack() as stack:
                 is_stored = await require_in_row_store(tx, table)
-                if not is_stored or try_open_runs(tx, table, await take_view(tx), stack) is None:
+                if not is_stored or (source := try_open_runs(tx, table, await take_view(tx), stack)) is None:
                     return False
                 stack.callback(asyncio.create_task(self._yield_to_waiters(tx)).cancel)
                 for uses_copy in (True, False):
@@ -273,9 +305,13 @@ class CopyKeeper:
         if sums[0] != sums[1]:
             log.error("the columnar copy and the runs of %s differ: run CHECK TABLE ... EXTENDED", _name(table))
             use.retry_at_s = time.monotonic() + _RETRY_AFTER_DIFFERENCE_S
-            self.uncompared.add(table.storage_name)
+            self._unverified.add([table.storage_name])
+            self._differing = table.storage_name, _name(table)
             return False
-        self.uncompared.discard(table.storage_name)
+        if (stored := self._engine.row_store.table(table.id)) is None or stored.copy is not source.copy:
+            return False  # the table has been altered or loaded again
+        self._unverified.discard([table.storage_name])
+        self._differing = ("", "") if self._differing[0] == table.storage_name else self._differing
         return True
 
     async def _yield_to_waiters(self, tx: Transaction) -> None:

@@ -26,6 +26,7 @@ from aurora_mysql.engine.change_log import ChangeLogs
 from aurora_mysql.engine.client_session import ClientSession, NoSession
 from aurora_mysql.engine.collector import Collector
 from aurora_mysql.engine.columnar_copies import ColumnarCopies
+from aurora_mysql.engine.columnstore import local_indexes
 from aurora_mysql.engine.columnstore.abandoned_queries import AbandonedQueries
 from aurora_mysql.engine.columnstore.admission import AdmissionControl
 from aurora_mysql.engine.columnstore.applier import AppliedState, Applier
@@ -35,7 +36,6 @@ from aurora_mysql.engine.columnstore.table_sizes import TableSizes
 from aurora_mysql.engine.commit_log import CommitLog, WritableVolume, is_large
 from aurora_mysql.engine.copy_keeper import CopyKeeper
 from aurora_mysql.engine.core_notices import CoreNotices
-from aurora_mysql.engine.index_keeper import IndexKeeper
 from aurora_mysql.engine.ingested_schema import IngestedSchemaChanges
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.locks.global_read_lock import GlobalReadLock
@@ -45,7 +45,6 @@ from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.read_views import ReadViews
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.temporary_tables import TemporaryRows
-from aurora_mysql.engine.rowstore import load_policy
 from aurora_mysql.engine.rowstore.catch_up import RedoSource
 from aurora_mysql.engine.rowstore.row_store import BULK_ROWS, RowStore
 from aurora_mysql.engine.rowstore.run_source import RunScans, record_values
@@ -106,8 +105,8 @@ class Engine:
             metadata=metadata,
         )
         self.columnar_copies = ColumnarCopies(self.column_store, lambda: self.catalog)
-        self._applier = Applier(self.column_store, failed_before, load_policy.LARGE_TABLE_ROWS, options.formats)
-        self.local_indexes, self.sorted_keys = self._applier.indexes, self._applier.sorted_keys
+        self._applier = Applier(self.column_store, failed_before, local_indexes.LARGE_TABLE_ROWS, options.formats)
+        self.local_indexes = self._applier.indexes
         # Admission control limits the threads used by statements. The engine's own calls bypass it.
         self.executor = ThreadPool(_MAX_THREADS, "query", min_threads=options.long_queries + 1)
         self.admission = AdmissionControl(options.query_threads, options.long_queries)
@@ -174,9 +173,6 @@ class Engine:
             take_native_hits=self.native.core.take_hits,
         )
         self.run_scans = RunScans(options.duckdb_threads)
-        self.index_keeper = IndexKeeper(
-            self._applier, self.apply_queue, self.row_store.get_coverage, options.memory_limit_bytes // 2
-        )
         self.backpressure = Backpressure(self.apply_queue, self.row_store, self.throttle)
         self.ingested_schema = IngestedSchemaChanges(self.apply_queue, self.row_store)
         self.read_views: ReadViews = ReadViews(
@@ -229,7 +225,6 @@ class Engine:
         await engine.row_store.open()
         engine.collector.start()
         engine.apply_queue.start()
-        engine.index_keeper.start()
         loop = asyncio.get_running_loop()
 
         def report_failure(error: Exception) -> None:
@@ -448,7 +443,7 @@ class Engine:
             raise StorageError(f"visible LSN {self.visible_lsn} is {side} the volume's VDL {volume.vdl}")
         self.native.take_back_all()  # their queries take no locks at SERIALIZABLE
         self.auto_increment.reset_checks()
-        self.row_store.become_writer()
+        self.row_store.mark_current()
         self._log = CommitLog(
             volume,
             self.native,
@@ -506,14 +501,14 @@ class Engine:
         """Apply everything up to `visible_lsn`, checkpoint the file, and return its LSN.
 
         Raises:
-            CheckpointHeldUpError: while an open transaction predates a schema change.
+            CheckpointBlockedError: while an open transaction predates a schema change.
         """
         await self.apply_queue.wait(self.visible_lsn, ())
         return await self.apply_queue.checkpoint()
 
     async def checkpoint_for_shutdown(self) -> None:
         """Try to checkpoint and to save the row store before :meth:`close`, so that a start replays little redo."""
-        await self.row_store.saver.save_for_shutdown()
+        await self.row_store.save_for_shutdown()
         try:
             await self.checkpoint()
         except CheckpointBlockedError as error:
@@ -560,7 +555,6 @@ class Engine:
             with suppress(TimeoutError, StorageError):  # the next start applies the rest
                 await asyncio.wait_for(self.apply_queue.flush(self.collector.lsn), _LAST_APPLY_S)
         self.column_store.file.stop_waiting()
-        self.index_keeper.stop()
         await self.row_store.close()
         await self.apply_queue.close()
         await self.abandoned_queries.wait()

@@ -6,14 +6,14 @@ import os
 from dataclasses import dataclass
 
 from aurora_mysql.encryption.root_key import RootKey
-from aurora_mysql.util.formats import READABLE_FORMATS, FixedFormats, Format, Formats
+from aurora_mysql.util.formats import READABLE_FORMATS, FixedFormats, Formats
 from aurora_mysql.util.system_memory import memory_bytes
 
 #: By default, uncommitted rows may take this part of the memory. The others go to disk.
 _DEFAULT_UNCOMMITTED_BYTES = memory_bytes() // 64
 _ALL_FORMATS = FixedFormats(READABLE_FORMATS)
 #: This lets all recorded cases run without columnar copies (CONTRIBUTING.md).
-_KEEPS_COPIES = not Format.RUN_CHECKPOINTS.is_known or os.environ.get("AURORA_MYSQL_PREVIEW_COPIES") != "off"
+_KEEPS_COPIES = not os.environ.get("AURORA_MYSQL_TEST_WITHOUT_COPIES")
 #: The DuckDB file keeps at least 1/N of the disk cache, and this many bytes.
 _BLOCK_CACHE_DIVISOR, _MIN_BLOCK_CACHE_BYTES = 16, 32 << 20
 #: Blocks are evicted in the background, so 1/N of the disk cache stays free for the row store's next writes.

@@ -103,13 +103,6 @@ class ReadViews:
         view = self._views.get(view_id)
         return None if view is None else view.reserve
 
-    def find_owner(self, cursor_id: int | None) -> int | None:
-        """Return the view that has a snapshot on the cursor with this `id`. Any thread may call this."""
-        for view_id, view in self._views.copy().items():
-            if any(id(snapshot.cursor) == cursor_id for snapshot in view.list_snapshots()):
-                return view_id
-        return None
-
     async def pin_before(self, lsn: Lsn) -> None:
         """Open the snapshots of the read views before `lsn`, which the applier is about to apply."""
         deadline_s = time.monotonic() + _VIEW_WAIT_S

@@ -18,10 +18,8 @@ from aurora_mysql.engine.columnstore.admission import AdmissionControl
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.columnstore.local_indexes import LocalIndexes
-from aurora_mysql.engine.columnstore.sorted_keys import SortedKeys
 from aurora_mysql.engine.columnstore.table_sizes import TableSizes
 from aurora_mysql.engine.commit_log import CommitLog
-from aurora_mysql.engine.index_keeper import IndexKeeper
 from aurora_mysql.engine.ingested_schema import IngestedSchemaChanges
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.locks.global_read_lock import GlobalReadLock
@@ -51,8 +49,6 @@ class EngineState(Protocol):
     columnar_copies: ColumnarCopies
     apply_queue: ApplyQueue
     local_indexes: LocalIndexes
-    sorted_keys: SortedKeys
-    index_keeper: IndexKeeper
     table_sizes: TableSizes
     irregular_values: IrregularValues
     case_stats: CaseStats

@@ -53,7 +53,7 @@ async def find_mismatched_keys(engine: Engine, ctx: ClientSession, table: Table)
         try:
             keys = await _compare(engine.begin(ctx, isolation="REPEATABLE-READ"), stored)
             if keys:
-                engine.copy_keeper.uncompared.add(table.storage_name)
+                engine.row_store.unverified.add([table.storage_name])
             return keys
         except NotComparedError:
             if attempt == _ATTEMPTS:
@@ -138,7 +138,7 @@ async def _read_row_store(tx: Transaction, stored: TableRows) -> AsyncGenerator[
                     await time_slice.yield_now()
 
 
-async def check_row_store(engine: Engine, ctx: ClientSession, table: Table) -> list[str]:
+async def check_row_store(engine: EngineState, ctx: ClientSession, table: Table) -> list[str]:
     """Return a message for each index of the row store that lacks an entry or has a wrong one, and for wrong rows.
 
     Raises:

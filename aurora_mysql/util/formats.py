@@ -7,7 +7,6 @@ be written. cluster/state/format_activation.py takes both steps. See "Adding a f
 from __future__ import annotations
 
 import json
-import os
 from abc import ABC, abstractmethod
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -29,11 +28,6 @@ class Format(StrEnum):
         member._value_ = name
         member.release = release
         return member
-
-    @property
-    def is_known(self) -> bool:
-        """False for an unfinished format, unless `PREVIEW_VARIABLE` names it."""
-        return self in READABLE_FORMATS
 
     #: Manifests that list their chunks through index chunks.
     INDEX_CHUNKS = "index_chunks", "0.6.0"
@@ -61,11 +55,8 @@ class Format(StrEnum):
     RUN_CHECKPOINTS = "run_checkpoints", "0.7.0"
 
 
-#: A process neither activates nor reads an unfinished format, unless this environment variable names it.
-PREVIEW_VARIABLE = "AURORA_MYSQL_PREVIEW_FORMATS"
-_UNFINISHED = {Format.RUN_CHECKPOINTS}.difference(os.environ.get(PREVIEW_VARIABLE, "").split(","))
 #: The names of the formats that this process can read.
-READABLE_FORMATS = frozenset(one.value for one in Format if one not in _UNFINISHED)
+READABLE_FORMATS = frozenset(one.value for one in Format)
 
 
 class Requirement(TypedDict, total=False):

@@ -25,7 +25,7 @@ from tests.cluster.test_released_data import (
 from tests.support.cluster import Cluster, wait_for
 from tests.support.exhaustive import mark_variants
 
-pytestmark = [pytest.mark.cluster, pytest.mark.usefixtures("run_checkpoints")]
+pytestmark = pytest.mark.cluster
 
 CONFIG = "[volume]\ncheckpoint_interval_s = 1.0\n"
 

@@ -25,7 +25,7 @@ ALL_ROWS = "SELECT * FROM d.t ORDER BY id"
     [["drop in a flush", "revive in a merge"], pytest.param(BUGS, marks=pytest.mark.exhaustive)],
     ids=["two", "all"],
 )
-def test_wrong_flushes_and_merges_are_caught_and_lose_no_row(tmp_path, run_checkpoints, monkeypatch, bugs):
+def test_wrong_flushes_and_merges_are_caught_and_lose_no_row(tmp_path, monkeypatch, bugs):
     monkeypatch.setenv("AURORA_MYSQL_TEST_RUN_BUGS", "1")
     monkeypatch.setenv("AURORA_MYSQL_PREVIEW_COPIES", "off")
     config = create_encryption_config(tmp_path)

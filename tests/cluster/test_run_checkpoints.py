@@ -26,7 +26,7 @@ def run_cli(cluster, *arguments):
     return done.stdout
 
 
-def test_a_table_without_a_copy_survives_a_failover_a_backtrack_and_a_restore(tmp_path, run_checkpoints):
+def test_a_table_without_a_copy_survives_a_failover_a_backtrack_and_a_restore(tmp_path):
     config = create_encryption_config(tmp_path)
     exported = tmp_path / "exported"
     with (

@@ -8,7 +8,7 @@ from contextlib import closing
 
 import pytest
 
-from aurora_mysql.engine.rowstore.load_policy import LARGE_TABLE_ROWS
+from aurora_mysql.engine.columnstore.local_indexes import LARGE_TABLE_ROWS
 from tests.support.cluster import wait_for
 from tests.support.machines.fleet import Fleet
 

@@ -1,6 +1,6 @@
 """Test lookups in a table that is too large for DuckDB to index."""
 
-from aurora_mysql.engine.rowstore.load_policy import LARGE_TABLE_ROWS
+from aurora_mysql.engine.columnstore.local_indexes import LARGE_TABLE_ROWS
 from tests.support.local_server import query
 
 

@@ -14,7 +14,7 @@ import pyarrow as pa
 import pytest
 
 from aurora_mysql.catalog.accounts import User
-from aurora_mysql.catalog.duckdb_schema import create_table_statements
+from aurora_mysql.catalog.duckdb_schema import add_column_statement, create_table_statements
 from aurora_mysql.catalog.model import CatalogDelta, Column, ColumnType, Database, Index, IndexPart, Table
 from aurora_mysql.core.lock_names import Resource
 from aurora_mysql.engine.columnstore.apply_sql import RowStatements
@@ -161,7 +161,7 @@ class World:
     async def add_column(self, table: Table, column: Column) -> Table:
         wider = replace(table, columns=(*table.columns, column))
         delta = CatalogDelta(tables={(table.database, table.name): wider})
-        statement = f'ALTER TABLE {table.physical_name} ADD COLUMN "{column.name}" BIGINT'
+        statement = add_column_statement(table.storage_name, column.name, column, "NULL")
         await self.engine.schema.commit(self.session(), delta, [statement], lock=[table])
         return wider
 

@@ -13,7 +13,7 @@ from aurora_mysql.redo import spilled_changes
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.executor import executor
 from aurora_mysql.sql.statements.dml import insert, scanned_insert, update
-from aurora_mysql.sql.statements.row_writer import batched_lookups, locked_rows, requests
+from aurora_mysql.sql.statements.row_writer import locked_rows, requests
 
 
 def treat_writes_as_large(monkeypatch: pytest.MonkeyPatch, *, batch_rows: int = 2) -> Counter[str]:
@@ -39,7 +39,6 @@ def treat_writes_as_large(monkeypatch: pytest.MonkeyPatch, *, batch_rows: int = 
     monkeypatch.setattr(large_overlay, "MEMORY_BYTES", 0)
     for module in (write_input, locked_rows, scanned_insert, update):
         monkeypatch.setattr(module, "BATCH_ROWS", batch_rows)
-    monkeypatch.setattr(batched_lookups, "MIN_ROWS", 1)
     for module in (requests, insert, update):
         monkeypatch.setattr(module, "MANY_ROWS", 1)
     monkeypatch.setattr(executor, "LONG_SQL_THRESHOLD", 40)

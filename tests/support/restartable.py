@@ -52,7 +52,7 @@ class Restartable:
     async def start(self) -> None:
         engine = self.engine = await self.open_engine(RedoSource(self.volume.id, self.volume.read, self.checkpoints))
         fetch = engine.row_store.loader._fetch
-        engine.row_store.loader._fetch = lambda stored: self.loads.append(stored.keys.table.name) or fetch(stored)
+        engine.row_store.loader._fetch = lambda *it: self.loads.append(it[0].keys.table.name) or fetch(*it)
         vdl = self.volume.records[-1].lsn if self.volume.records else 0
         commits = map(CommitAssembler().feed, self.volume.read(engine.visible_lsn + 1, vdl))
         await engine.ingest([commit for commit in commits if commit is not None], vdl)
@@ -93,7 +93,6 @@ class Restartable:
 
     async def load(self, name: str = "t") -> None:
         stored = self.get_stored(name)
-        stored.policy.want()
         await self.engine.row_store.load(stored)
         await self.settle()
 

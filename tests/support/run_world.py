@@ -15,7 +15,7 @@ from aurora_mysql.sql.builtins.bootstrap import bootstrap
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
-from aurora_mysql.util.formats import FixedFormats
+from aurora_mysql.util.formats import READABLE_FORMATS, FixedFormats
 from replicas import warm_up
 from replicas.bootstrap import open_engine
 from tests.support.sharing_world import Instance
@@ -24,7 +24,7 @@ _connection_ids = itertools.count(2)
 
 
 @pytest.fixture(autouse=True)
-def manual_reviews(monkeypatch, run_checkpoints):
+def manual_reviews(monkeypatch):
     monkeypatch.setattr(copy_keeper, "REVIEW_INTERVAL_S", 1e6)
     monkeypatch.setattr(warm_up, "_REOPEN_INTERVAL_S", 0.02)
 
@@ -94,11 +94,11 @@ class RunInstance(Instance):
 
 
 class RunWorld:
-    def __init__(self, path, stack, formats, root_key):
-        self.path, self._stack, self.formats, self._root_key, self.volume = path, stack, formats, root_key, None
+    def __init__(self, path, stack, root_key):
+        self.path, self._stack, self._root_key, self.volume = path, stack, root_key, None
 
     def open_store(self, formats=None, path=None):
-        formats, volume = FixedFormats(formats or self.formats), (path or self.path) / "volume"
+        formats, volume = FixedFormats(formats or READABLE_FORMATS), (path or self.path) / "volume"
         return CheckpointStore(volume, "cluster", root=self._root_key, formats=formats, is_local=True)
 
     async def add(self, name, formats=None, **options):
@@ -137,9 +137,9 @@ class RunWorld:
         return await asyncio.to_thread(read)
 
 
-def with_run_world(path, formats, work, root_key=None):
+def with_run_world(path, work, root_key=None):
     async def main():
         async with AsyncExitStack() as stack, asyncio.timeout(150):
-            await work(RunWorld(path, stack, formats, root_key))
+            await work(RunWorld(path, stack, root_key))
 
     asyncio.run(main())

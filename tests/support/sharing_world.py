@@ -1,4 +1,4 @@
-"""In-process instances that share the runs of a large table through checkpoints."""
+"""In-process instances that share the runs of a table through checkpoints."""
 
 import asyncio
 import hashlib
@@ -9,7 +9,7 @@ from functools import partial
 import pytest
 
 from aurora_mysql.core._native import MissedPages, call_without_waiting
-from aurora_mysql.engine.rowstore import downloads, load_policy, merger, shared_files
+from aurora_mysql.engine.rowstore import downloads, merger, retry_delay, shared_files
 from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.redo.codec import CommitAssembler
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
@@ -29,8 +29,7 @@ MANY_ROWS, SMALL_DISK = 5500, {"cache_file_bytes": 4 << 20, "row_store_bytes": 2
 @pytest.fixture(autouse=True)
 def small_limits(monkeypatch, caplog):
     caplog.set_level(logging.INFO)
-    monkeypatch.setattr(load_policy, "LARGE_TABLE_ROWS", 100)
-    monkeypatch.setattr(load_policy.LoadPolicy, "is_suspended", lambda *_: False)
+    monkeypatch.setattr(retry_delay.RetryDelay, "is_suspended", lambda *_: False)
     monkeypatch.setattr(merger, "_CHECK_INTERVAL_S", 1e9)  # a merge would replace the files that the tests follow
     monkeypatch.setattr(downloads, "_CHECK_INTERVAL_S", 0.02)
     monkeypatch.setattr(shared_files, "_RETRY_S", 0.02)
@@ -53,6 +52,7 @@ class Instance(Restartable):
 
     async def warm(self):
         self.warm_up.start([])
+        self.engine.row_store.mark_current()
         self.warm_up.mark_current()
         warming = self.engine.row_store.warming
         await until(lambda: warming.is_warm and not warming.needs_file.is_set(), timeout_s=60)
@@ -106,7 +106,7 @@ class World:
         self.path, self._stack, self._root_key, self.volume = path, stack, root_key, None
 
     async def add(self, name, formats=READABLE_FORMATS, **options):
-        instance = Instance(self.path / name, root_key=self._root_key, **options)
+        instance = Instance(self.path / name, root_key=self._root_key, formats=FixedFormats(formats), **options)
         instance.checkpoints = CheckpointStore(
             self.path / "volume", "cluster", root=self._root_key, formats=FixedFormats(formats), is_local=True
         )

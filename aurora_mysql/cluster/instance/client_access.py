@@ -52,7 +52,7 @@ class ClientAccess:
             await warm_up.wait_until_cold()
             async with self._role_lock:
                 if not instance.is_writer:
-                    log.warning("leaving the shared endpoints until the row store has its large tables")
+                    log.warning("leaving the shared endpoints until the row store has its tables")
                     instance.accepts_clients = False  # the supervisor reassigns the endpoints
 
     async def _listen_on_own_address(self) -> None:

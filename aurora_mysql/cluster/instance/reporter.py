@@ -11,8 +11,6 @@ from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.instance.role import WriterRole
 from aurora_mysql.cluster.instance.routing import InstanceRouting
 from aurora_mysql.cluster.process.instance_report import CacheReport, InstanceReport, WriterReport
-from aurora_mysql.cluster.process.status_document import CheckpointHold
-from aurora_mysql.engine.held_checkpoints import find_held_checkpoints
 from aurora_mysql.util.lsn import ZERO_LSN
 
 #: A heartbeat must fit into a datagram.
@@ -52,8 +50,9 @@ class InstanceReporter:
                 part is not None and part.wants_checkpoint for part in (volume, self._role.space_reclaimer)
             ),
             "checkpoint_rank": 0 if instance.checkpointer is None else instance.checkpointer.rank,
-            "checkpoint_hold": self._report_checkpoint_hold(),
         }
+        if instance.checkpointer is not None and (problem := instance.checkpointer.describe_problem()):
+            report["checkpoint_problem"] = problem
         if discarded := instance.set_aside.report:
             report["discarded"] = discarded[-_MAX_DISCARDED:]
         if instance.query_logs is not None and (problems := instance.query_logs.list_problems()):
@@ -87,11 +86,6 @@ class InstanceReporter:
             "planning": self._instance.is_planning,
         }
 
-    def _report_checkpoint_hold(self) -> CheckpointHold | None:
-        engine = self._instance.started_engine
-        held = None if engine is None else find_held_checkpoints(engine)
-        return None if held is None else {"connection_id": held.connection_id, "held_s": round(held.held_s, 1)}
-
     def _lag_ms(self) -> float | None:
         lag_ms = 0.0 if self._instance.is_writer else self._instance.lag.lag_ms(time.time_ns() // 1000)
         return None if lag_ms is None else round(lag_ms, 3)
@@ -110,6 +104,7 @@ class InstanceReporter:
             "row_store": warming.activity.value,
             "has_tables": warming.has_tables,
             "unfit_tables": [{"table": name, "limit": limit} for name, limit in engine.row_store.loader.list_unfit()],
+            "is_converted": engine.columnar_copies.may_drop,
             "uncopied_tables": [
                 {"table": name, "reason": reason} for name, reason in engine.columnar_copies.scanned_without_copy
             ],

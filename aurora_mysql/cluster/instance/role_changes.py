@@ -68,13 +68,13 @@ class RoleChanges:
             raise ControlError("not ready")
         if not engine.is_writer:
             self._instance.phase = "promoting"
-            self._instance.warm_up.mark_current()
             await self._routing.commit_mark.replace(WRITER_CHECK_INTERVAL_S)
             try:
                 self._role.term = await WriterTerm.begin(self._instance, receiver, min_epoch=min_epoch)
             except AuroraError:
                 self._instance.phase = "available"
                 raise
+            self._instance.warm_up.mark_current()
             self._role.term.stream.confirm_role = self.confirm_writer_role_if_due
             try:
                 await self._role.term.serve()

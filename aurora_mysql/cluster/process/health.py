@@ -17,8 +17,6 @@ if TYPE_CHECKING:
 #: A commit needs this many of the six storage copies.
 _WRITE_QUORUM = 4
 _MAX_ARCHIVE_LAG_S = 60
-#: Short transactions often delay a checkpoint after a schema change, which does no harm.
-_MIN_REPORTED_HOLD_S = 10
 #: Restores treat a larger difference between two writers' clocks as a jump.
 _MAX_SKEW_MS = 1000
 _SERVING = ("available", PAUSED)
@@ -85,14 +83,6 @@ def _find_outages(document: StatusDocument) -> Iterator[str]:
         yield "the volume has no write quorum"
 
 
-def _find_held_checkpoints(document: StatusDocument) -> Iterator[str]:
-    for item in document["instances"]:
-        if (hold := item.get("checkpoint_hold")) is not None and hold["held_s"] >= _MIN_REPORTED_HOLD_S:
-            number = hold["connection_id"]
-            holder = "a long statement" if number is None else f"a transaction of session {number}"
-            yield f"{holder} has held back the checkpoints of {item['id']} for {hold['held_s']:.0f} s"
-
-
 def _find_discarded_commits(document: StatusDocument) -> Iterator[str]:
     copies = () if document["volume"] is None else document["volume"]["copies"]
     holders = [(f"copy {copy['id']}", copy.get("machine"), copy.get("discarded", ())) for copy in copies]
@@ -149,9 +139,10 @@ def _find_faults(document: StatusDocument) -> Iterator[str]:
     yield from (f"{item['id']} is {item['state']}" for item in document["instances"] if item["state"] not in _SERVING)
     for item in document["instances"]:
         yield from (f"{item['id']}: {problem}" for problem in item.get("postgresql_problems", ()))
+        if problem := item.get("checkpoint_problem") or "":
+            yield f"{item['id']} can't store its runs in a checkpoint: {problem}"
         if (cache := item.get("row_store_cache")) and cache.get("is_failing"):
             yield f"{item['id']} can't fetch rows from the chunk store"
-    yield from _find_held_checkpoints(document)
     yield from _find_clock_faults(document)
     yield from _find_log_faults(document)
     for error in filter(None, (item.get("replication_error") for item in document["instances"])):

@@ -9,7 +9,6 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, TypedDict
 
 from aurora_mysql.cluster.process.status_document import (
-    CheckpointHold,
     DiskCacheReport,
     EngineStatus,
     InstanceResources,
@@ -34,6 +33,7 @@ class CacheReport(TypedDict, total=False):
     row_store: str
     has_tables: bool
     unfit_tables: Sequence[UnfitTable]
+    is_converted: bool
     uncopied_tables: Sequence[UncopiedTable]
     row_store_cache: DiskCacheReport
     is_overdue: bool
@@ -82,9 +82,9 @@ class InstanceReport(CacheReport, WriterReport, total=False):
     resources: InstanceResources
     checkpoint_wanted: bool
     checkpoint_rank: int
-    checkpoint_hold: CheckpointHold | None
     discarded: Sequence[DiscardedDocument]
     log_problems: Sequence[str]
+    checkpoint_problem: str
     postgresql_problems: Sequence[str]
     passed_port: int
     engine: EngineStatus

@@ -72,13 +72,6 @@ class UnfitTable(TypedDict):
     limit: str
 
 
-class CheckpointHold(TypedDict):
-    """An open transaction has kept an instance from writing checkpoints for `held_s`. Its session may be unknown."""
-
-    connection_id: int | None
-    held_s: float
-
-
 class InstanceSummary(TypedDict):
     """This is what is known of an instance even without a supervisor."""
 
@@ -98,12 +91,15 @@ class InstanceStatus(InstanceSummary, total=False):
     row_store: str | None
     has_tables: bool
     unfit_tables: Sequence[UnfitTable]
+    is_converted: bool
     uncopied_tables: Sequence[UncopiedTable]
     row_store_cache: DiskCacheReport | None
-    checkpoint_hold: CheckpointHold | None
+    #: No transaction holds checkpoints back, but programs written for release 0.6 may read this key.
+    checkpoint_hold: None
     #: What keeps its logs from being written, retained or exported.
     log_problems: Sequence[str]
     #: What keeps its PostgreSQL endpoint from serving every database.
+    checkpoint_problem: str | None
     postgresql_problems: Sequence[str]
     discarded: Sequence[DiscardedDocument]
     memory: dict[str, int] | None

@@ -392,7 +392,7 @@ class ClusterConfig:
     """The timeout for an event loop that is blocked by a computation."""
     # The requests that wait for this time out after 90 s or more.
     warm_timeout_s: float = FAILOVER.add(30.0, between=(0, 60))
-    """How long a planned failover or a new reader waits for the row store to load. A reader waits longer for large
+    """How long a planned failover or a new reader waits for the row store to load. A reader waits longer for
     tables that another instance has. 0 disables both waits."""
     writer_wait_s: float = FAILOVER.add(4.0, between=(0.1, 30))
     """How long a starting instance waits for a writer before it reads the copies."""

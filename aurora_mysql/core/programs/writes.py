@@ -9,12 +9,12 @@ from aurora_mysql.core.programs.searches import Index, KeyPart
 #: What Python has the writer do for each of some input rows.
 Operation = Literal[
     "insert", "insert_values", "update", "delete", "build", "add", "replace", "overwrite", "remove", "cascade",
-    "apply_key", "require_parents", "claim", "predict_insert", "predict_insert_values", "predict_update",
+    "apply_key", "require_parents", "claim",
 ]  # fmt: skip
 #: What the writer asks of Python. The handlers in `sql/statements/row_writer/requests.py` name the operands.
 Request = Literal[
     "open", "describe", "wait", "pause", "fetch_pages", "spill", "fire",
-    "normalize", "predict_stored", "find", "find_by_key", "find_children", "read_children", "wants_children",
+    "normalize", "find", "find_by_key", "find_children", "read_children",
     "require_single_row", "has_stale_view",
     "store", "store_default", "store_generated", "store_id", "store_cascaded", "replace_null", "enforce_not_null",
     "reserve_ids", "advance_counter", "generate_hidden_keys", "report_huge_id",

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import logging
 import sys
-import time
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import nullcontext
@@ -50,7 +49,6 @@ from aurora_mysql.engine.columnstore.schema_statements import (
     list_runnable,
     may_copy_rows,
 )
-from aurora_mysql.engine.columnstore.sorted_keys import SortedKeys
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
 from aurora_mysql.engine.columnstore.value_stats import inherit_value_stats, init_value_stats
 from aurora_mysql.engine.commit_log import is_large
@@ -73,8 +71,6 @@ _ROWS_PER_MEMORY_CHECK, _TABLES_PER_MEMORY_CHECK = 5000, 4
 _LARGE_BATCH_ROWS, _LARGE_BATCH_BYTES = 10_000, 1 << 20
 #: A schema change of tables with at most this many rows needs no check of the memory.
 _SMALL_TABLE_ROWS = 1000
-#: The creation of an index holds up the applier this long for older transactions, which may always overlap.
-_READ_WAIT_S, _READ_POLL_S = 0.5, 0.005
 #: Scattered updates make all row groups due for compaction at once, and rewriting them together would double the file.
 #: A task rewrites up to three row groups, and frees at least one.
 _ROWS_PER_VACUUM_TASK, _MAX_VACUUM_TASKS = 200_000, 3
@@ -146,17 +142,15 @@ class Applier:
         self._counters: bytes | None = None
         self._stored_counters = column_store.meta("counters")
         self.indexes = LocalIndexes(column_store, self.catalog, large_rows)
-        self.sorted_keys = SortedKeys(column_store)
         self.widths = RowWidths(column_store.meta("row_widths"))
         self._delta_tables = DeltaTables(column_store, self.indexes, formats or FixedFormats())
-        self._tables = TableStates(self.indexes, self.sorted_keys, self._delta_tables, self.widths, self.crashed)
+        self._tables = TableStates(self.indexes, self._delta_tables, self.widths, self.crashed)
         self._keeps_deltas = formats is not None
         with column_store.working():
             column_store.deltas = self._delta_tables.load(self.catalog)
             self.widths.measure_unknown(self._column_store, self.catalog, self.indexes.stored_rows)
         #: The tables that had delta tables at the last COMMIT.
         self._committed_delta_tables = self._delta_tables.prepared
-        self._committed_s, self.has_delayed_index = 0.0, False
         #: The tables that the open transaction has changed.
         self._changed_tables: dict[int, Table] = {}
         self.rows_since_checkpoint = 0
@@ -301,48 +295,6 @@ class Applier:
                     raise self._describe_failure(error, self.applied_lsn) from error
                 store.has_old_metadata |= bool(suspected)  # the file must not lose a delta without getting the mark
 
-    def set_indexed(self, table: Table, is_indexed: bool) -> None:
-        """Create or drop the indexes of a table, unless it has changed, or they don't fit the memory limit.
-
-        A transaction that is older than the last commit prevents the creation, and sets `has_delayed_index`.
-        """
-        store, name = self._column_store, table.storage_name
-        if self.catalog.tables_by_id.get(table.id) is not table or (name in self.indexes.unindexed) != is_indexed:
-            return
-        self.merge([name])
-        # When such a transaction ends, DuckDB 2.0.1 may remove the rows that were deleted meanwhile from the new index,
-        # and fails fatally because that never had them.
-        self.has_delayed_index = is_indexed and not self._wait_for_older_reads()
-        if self.has_delayed_index:
-            return
-        with store.working():
-            try:
-                store.root.execute("BEGIN")
-                if is_indexed:
-                    self.indexes.create(table)
-                else:
-                    self.indexes.drop(name)
-                    self._delta_tables.prepare(table, is_changing_schema=True)
-            except duckdb.Error as error:
-                log.warning("failed to change DuckDB's indexes of %s.%s: %s", table.database, table.name, error)
-                self._roll_back()
-                store.memory.run_repeatable(partial(self.indexes.reload, self.catalog))
-                return
-            with store.memory.relaxed():
-                store.root.execute("COMMIT")
-        self._committed_delta_tables = self._delta_tables.prepared
-        self.unevictable_bytes = store.unevictable_bytes()
-        self._baseline_bytes = min(self._baseline_bytes, self.unevictable_bytes)
-
-    def _wait_for_older_reads(self) -> bool:
-        """Return False if a transaction from before the last commit stays open for long."""
-        deadline_s = time.monotonic() + _READ_WAIT_S
-        while self.oldest_read_start_s <= self._committed_s:
-            if time.monotonic() >= deadline_s:
-                return False
-            time.sleep(_READ_POLL_S)
-        return True
-
     def drop_copy(self, table_id: int) -> None:
         """Drop the columnar copy of a table, unless another definition shares it."""
         store, table = self._column_store, self.catalog.tables_by_id.get(table_id)
@@ -351,7 +303,6 @@ class Applier:
         delta = self.deltas.get(name)
         rows = self.indexes.rows.get(name, 0)
         deltas = {other: one for other, one in self.deltas.items() if one is not delta}
-        self.sorted_keys.forget(table_id)
         if self._try_change_copy(partial(drop_copy, store, self._tables, table), deltas):
             store.uncopied = {**store.uncopied, name: rows}
             store.unwritten.discard(name)
@@ -417,16 +368,6 @@ class Applier:
             self._commit(deltas, may_lack_memory=True)
         return True
 
-    def sort_keys(self, table: Table, column: str) -> None:
-        """Build a temporary index of a physical column, if the table still needs one."""
-        if self._lacks_indexes(table):
-            self.sorted_keys.build(table, column, self.applied_lsn)
-
-    def _lacks_indexes(self, table: Table) -> bool:
-        name = table.storage_name
-        is_unindexed = name in self.indexes.unindexed and name not in self._column_store.uncopied
-        return is_unindexed and self.catalog.tables_by_id.get(table.id) is table
-
     def _commit(self, deltas: Mapping[str, Delta], *, may_lack_memory: bool) -> None:
         store = self._column_store
         has_steps_in_memory = any(delta.is_in_memory for delta in deltas.values())
@@ -438,7 +379,7 @@ class Applier:
             store.root.execute(parse_cached(store.root, "COMMIT"))
             store.deltas = deltas
             store.may_lack_rows = has_steps_in_memory
-        self._committed_delta_tables, self._committed_s = self._delta_tables.prepared, time.monotonic()
+        self._committed_delta_tables = self._delta_tables.prepared
 
     def _roll_back(self) -> None:
         self._staged_change = None
@@ -460,6 +401,7 @@ class Applier:
         writer = BatchWriter(store, self._tables, lambda id_: self._layout(catalog, id_), first_lsn, batch.streamed)
         self._changed_tables.clear()
         drops, uncopied, build = find_drops(commits), dict(store.uncopied), self.build
+        unindexed = self.indexes.unindexed
         try:
             if self._staged_change is None:
                 con.execute(parse_cached(con, "BEGIN"))
@@ -499,7 +441,9 @@ class Applier:
             con.execute(parse_cached(con, "DELETE FROM vol.main.aurora_applied"))
             con.execute(parse_cached(con, "INSERT INTO vol.main.aurora_applied VALUES ($1)"), [commits[-1].lsn])
             index_bytes, store.has_old_metadata = memory.index_bytes, True
-            self._commit(writer.deltas, may_lack_memory=self._may_lack_memory(batch, writer))
+            # DuckDB may load a whole index in order to drop it.
+            drops_index = any(map(self.indexes.is_large, self.indexes.unindexed - unindexed))
+            self._commit(writer.deltas, may_lack_memory=drops_index or self._may_lack_memory(batch, writer))
         except Exception as error:
             self._roll_back()
             # A COMMIT that only had no room for its result has taken effect, and must not be repeated.
@@ -664,13 +608,13 @@ class Applier:
         """Write all applied commits to the file, update `checkpointed_time_us`, and return the file's LSN.
 
         Raises:
-            CheckpointHeldUpError: while an open transaction predates a schema change.
+            CheckpointBlockedError: while an open transaction predates a schema change.
         """
         self.prepare_checkpoint()
         with self._column_store.working():
-            self._column_store.memory.run_repeatable(partial(self.sorted_keys.prepare_checkpoint, self._lacks_indexes))
+            self._column_store.choose_prefetch()
             tasks = min(1 + self.rows_since_checkpoint // _ROWS_PER_VACUUM_TASK, _MAX_VACUUM_TASKS)
-            compacts = not self.sorted_keys.indexes and self.widths.allows_compaction(self.indexes.stored_rows)
+            compacts = self.widths.allows_compaction(self.indexes.stored_rows)
             self._column_store.checkpoint(tasks if compacts else 0)
         self.rows_since_checkpoint = 0
         self._baseline_bytes = self.unevictable_bytes = self._column_store.unevictable_bytes()

@@ -18,7 +18,6 @@ from functools import partial
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.columnstore.applier import Applier
 from aurora_mysql.engine.columnstore.backlog import Backlog, measure_batch
-from aurora_mysql.engine.columnstore.blockage import Blockage, record_blockage
 from aurora_mysql.engine.columnstore.control_scan import ControlScan
 from aurora_mysql.engine.columnstore.deferral import RECENT_READ_S, Deferral
 from aurora_mysql.engine.columnstore.schema_statements import ignores_rows
@@ -109,8 +108,6 @@ class ApplyQueue:
         self._overdue_timer: asyncio.TimerHandle | None = None
         self._is_overdue = False
         self._is_checkpointing = False
-        #: Set from a checkpoint that an open transaction has blocked until one succeeds.
-        self.blockage: Blockage | None = None
         self._commits_since_checkpoint, self._retry_at_s = 0, 0.0
         self._cheap_at_s = time.monotonic() + _CHEAP_PAUSE_S
         #: Held while the file must not be checkpointed (it is about to be frozen).
@@ -321,7 +318,7 @@ class ApplyQueue:
         """Checkpoint the DuckDB file and return the LSN that it durably holds.
 
         Raises:
-            CheckpointHeldUpError: while an open transaction predates a schema change.
+            CheckpointBlockedError: while an open transaction predates a schema change.
         """
         async with self.file_lock, self._apply_lock:
             began_s = time.monotonic()
@@ -342,12 +339,8 @@ class ApplyQueue:
             await run(self._applier.prepare_checkpoint)
             await self._wait_for_short_reads()
             lsn = await run(self._applier.checkpoint)
-        except CheckpointBlockedError as error:
-            self.blockage = record_blockage(self.blockage, error, self._applier.oldest_read_start_s)
-            raise
         finally:
             self._is_checkpointing = False
-        self.blockage = None
         return lsn
 
     async def _wait_for_short_reads(self) -> None:

@@ -29,10 +29,6 @@ def _can_be_listed(keys: Sequence[Key]) -> bool:
     return len(keys) <= _MAX_LISTED_KEYS and {type(key[0]) for key in keys} in ({int}, {str}, {bytes})
 
 
-def _restrict(delete: str, places: Sequence[str]) -> list[str]:
-    return [f"{delete} AND {place}" for place in places] or [delete]
-
-
 class _ArrowSource:
     """Passes Arrow tables of one schema to the applier's statements, which read them under `name`."""
 
@@ -111,18 +107,16 @@ class RowStatements:
             self._keys.run(self._delete, keys)
         self.insert(rows)
 
-    def merge(self, delta: Delta, places: Sequence[str]) -> None:
-        """Write a delta. `places` are conditions that together cover the rows to delete, if such are known."""
+    def merge(self, delta: Delta) -> None:
+        """Write a delta into its table."""
         if delta.steps == 1 and not delta.is_stored:
-            for sql in _restrict(self._delete, places):
-                self._keys.run(sql, delta.keys.drop_columns(STEP))
+            self._keys.run(self._delete, delta.keys.drop_columns(STEP))
             self.insert(delta.rows.drop_columns(STEP))
             return
         con, names = self._con, ("aurora_delta_keys", "aurora_delta_rows")
         con.register(names[0], delta.keys).register(names[1], delta.rows)
         keys, rows = delta.add_stored(*names)
-        for sql in _restrict(self._build_delete(keys), places):
-            con.execute(sql)
+        con.execute(self._build_delete(keys))
         con.execute(self._insert_from + build_net_rows(rows, keys, self.arrow.key_names))
         con.unregister(names[0]).unregister(names[1])
 

@@ -21,7 +21,6 @@ from aurora_mysql.engine.columnstore.delta import Delta
 from aurora_mysql.engine.columnstore.delta_tables import DeltaTables
 from aurora_mysql.engine.columnstore.local_indexes import LocalIndexes
 from aurora_mysql.engine.columnstore.row_widths import RowWidths
-from aurora_mysql.engine.columnstore.sorted_keys import SortedKeys
 from aurora_mysql.engine.rows.changes import CHANGE_ROWS
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import TableChange
@@ -53,7 +52,6 @@ class TableStates:
     """Holds the state of the tables that the applier keeps between two transactions."""
 
     indexes: LocalIndexes
-    sorted_keys: SortedKeys
     delta_tables: DeltaTables
     widths: RowWidths
     crashed: CrashedTables
@@ -230,7 +228,7 @@ class BatchWriter:
             self._tables.delta_tables.clear(delta)  # like the table's later redo, it is skipped
         elif delta is not None:
             self._reserve_for_deletes(name, len(delta.keys) + delta.stored_keys)
-            self._select_table(delta.table.id).merge(delta, self._tables.sorted_keys.locate(delta))
+            self._select_table(delta.table.id).merge(delta)
             self._tables.delta_tables.clear(delta)
             stored_bytes = self._tables.widths.estimate_bytes(name, delta.stored_rows)
             self._tables.widths.added_bytes += stored_bytes

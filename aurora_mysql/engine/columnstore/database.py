@@ -154,7 +154,7 @@ class ColumnStore:
         self._evictor = BlockEvictor(connection.cursor(), self._get_block_budget, files)
         files.get_reserve_share = self._get_reserve_share
         self.memory.on_raised = self._evictor.wake
-        self.choose_prefetch(has_lookups=False)
+        self.choose_prefetch()
 
     def _get_block_budget(self) -> int | None:
         return self.memory.get_budget_bytes() if self._working_thread is not None or self._borrowed else None
@@ -198,12 +198,12 @@ class ColumnStore:
     def _execute_cached(self, sql: str, parameters: Sequence[object]) -> duckdb.DuckDBPyConnection:
         return self._root.execute(parse_cached(self._root, sql), parameters)
 
-    def choose_prefetch(self, *, has_lookups: bool) -> None:
+    def choose_prefetch(self) -> None:
         """Let DuckDB prefetch whole row groups only for scans that wait for the chunk store.
 
         It takes our file system for a remote one, and prefetching makes a selective read of local blocks much slower.
         """
-        mode = "NEVER" if has_lookups or self.file.is_complete else "REMOTE_ONLY"
+        mode = "NEVER" if self.file.is_complete else "REMOTE_ONLY"
         self.memory.run_repeatable(lambda: self._stats_cursor.execute(f"SET storage_block_prefetch = '{mode}'"))
 
     def roll_back(self) -> None:
@@ -331,18 +331,13 @@ class ColumnStore:
         with self._pool_lock:
             return next(iter(self._borrowed.values()), math.inf)
 
-    def get_oldest_cursor_id(self) -> int | None:
-        """Return the `id` of the open cursor that was borrowed first."""
-        with self._pool_lock:
-            return next(iter(self._borrowed), None)
-
     def checkpoint(self, vacuum_tasks: int = 1) -> None:
         """Write all applied changes to the file. Call on the applier thread.
 
         DuckDB compacts up to `vacuum_tasks` runs of row groups in each table, which changes their row ids.
 
         Raises:
-            CheckpointHeldUpError: while an open transaction predates a schema change, or if the disk is too full. A
+            CheckpointBlockedError: while an open transaction predates a schema change, or if the disk is too full. A
                 checkpoint that fails halfway would leave DuckDB unusable.
         """
         assert not (self.may_lack_rows or self.has_old_metadata), "a checkpoint has all changes up to its LSN"

@@ -1,7 +1,7 @@
-"""Drops and creates DuckDB's ART indexes in this instance's file, independently of the redo.
+"""Counts the rows of DuckDB's tables, and drops the ART indexes of large ones, independently of the redo.
 
 The indexes enforce nothing, and the redo names one only in the commit that creates its table. Any release can therefore
-apply any redo to a file without them. engine/index_keeper.py has the rules that depend on the row store.
+apply any redo to a file without them. They only make the applier's deletes from a small table cheaper.
 """
 
 from __future__ import annotations
@@ -9,10 +9,12 @@ from __future__ import annotations
 import time
 from collections import Counter
 
-from aurora_mysql.catalog.duckdb_schema import is_delta_table, list_lookup_keys, quote, stored_names
-from aurora_mysql.catalog.model import Catalog, Table
+from aurora_mysql.catalog.duckdb_schema import is_delta_table, quote
+from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.engine.columnstore.database import ColumnStore
 
+#: A table of this size loses its indexes, which DuckDB would have to keep in memory.
+LARGE_TABLE_ROWS = 100_000
 #: A transaction that predates a change of indexes blocks checkpoints. One of this age may stay open for hours.
 _LONG_READ_S = 10.0
 #: At this multiple of a large table's size, indexes take too much memory to wait for such a transaction.
@@ -30,8 +32,6 @@ class LocalIndexes:
         #: The number of rows of each table, including the deleted rows that no checkpoint has compacted yet.
         self.stored_rows = Counter[str]()
         self.unindexed = frozenset[str]()
-        #: The large tables that have had indexes at that size. Lookups may need them, so growth doesn't drop them.
-        self.kept = frozenset[str]()
         self.reload(catalog)
 
     def reload(self, catalog: Catalog) -> None:
@@ -51,12 +51,8 @@ class LocalIndexes:
                 self.rows[name] = estimate
             elif estimate < self.large_rows:
                 self.rows[name] = min(self.rows.get(name, estimate), estimate)
-            elif not self.is_large(name) and self._count(name) >= self.large_rows and name not in self.unindexed:
-                self.kept |= {name}
-
-    def _count(self, name: str) -> int:
-        ((self.rows[name],),) = self._store.root.execute(f"SELECT count(*) FROM vol.main.{name}").fetchall()
-        return self.rows[name]
+            elif not self.is_large(name):
+                ((self.rows[name],),) = self._store.root.execute(f"SELECT count(*) FROM vol.main.{name}").fetchall()
 
     def is_large(self, name: str) -> bool:
         return self.rows.get(name, 0) >= self.large_rows
@@ -67,12 +63,9 @@ class LocalIndexes:
         return is_urgent or self._store.oldest_read_start_s > time.monotonic() - _LONG_READ_S
 
     def prepare_growth(self, name: str, added_rows: int) -> None:
-        """Count rows that are about to be written, and drop the indexes if the table thereby becomes large.
-
-        This can't wait for the row store, because one commit may add more rows than an index has memory for.
-        """
+        """Count rows that are about to be written, and drop the indexes if the table is then large."""
         self.rows[name] = max(self.rows.get(name, 0) + added_rows, 0)
-        if self.is_large(name) and name not in self.unindexed and name not in self.kept and self.may_change(name):
+        if self.is_large(name) and name not in self.unindexed and self.may_change(name):
             self.drop(name)
 
     def drop(self, name: str) -> None:
@@ -80,24 +73,15 @@ class LocalIndexes:
         con = self._store.root
         for (index,) in con.execute(f"SELECT index_name {_INDEXES} AND table_name = $1", [name]).fetchall():
             con.execute(f"DROP INDEX vol.main.{quote(index)}")
-        self.unindexed, self.kept = self.unindexed | {name}, self.kept - {name}
-
-    def create(self, table: Table) -> None:
-        """Create the indexes that lookups can use, in the open transaction."""
-        name, stored = table.storage_name, stored_names(table)
-        for number, column in enumerate(list_lookup_keys(table)):
-            self._store.root.execute(f"CREATE INDEX {name}_i{number} ON vol.main.{name} ({quote(stored[column])})")
-        self.unindexed -= {name}
-        if self.is_large(name):
-            self.kept |= {name}
+        self.unindexed |= {name}
 
     def reset(self, name: str, rows: int) -> None:
         """Record that a table has no indexes and no deleted rows."""
         self.rows[name] = self.stored_rows[name] = rows
         if name not in self.unindexed:
-            self.unindexed, self.kept = self.unindexed | {name}, self.kept - {name}
+            self.unindexed |= {name}
 
     def forget(self, name: str) -> None:
         self.rows.pop(name, None)
         self.stored_rows.pop(name, None)
-        self.unindexed, self.kept = self.unindexed - {name}, self.kept - {name}
+        self.unindexed -= {name}

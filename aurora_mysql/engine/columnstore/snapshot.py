@@ -177,12 +177,9 @@ class Snapshot:
         """Return the highest LSN that `lacking` has for `tables`, or 0."""
         return max([self.lacking.get(table.id, ZERO_LSN) for table in tables], default=ZERO_LSN)
 
-    def get_source(self, table: Table, candidates: str = "") -> str:
-        """Return the relation that has the table's rows, apart from its :meth:`images`. Call on a worker thread.
-
-        `candidates` is a relation with those rows of DuckDB's table that the caller needs.
-        """
-        source, delta = candidates or f"vol.main.{table.physical_name}", self.deltas.get(table.storage_name)
+    def get_source(self, table: Table) -> str:
+        """Return the relation that has the table's rows, apart from its :meth:`images`. Call on a worker thread."""
+        source, delta = f"vol.main.{table.physical_name}", self.deltas.get(table.storage_name)
         return self.sources.get(table.id) or (source if delta is None else _overlay_delta(self.slots, delta, source))
 
     def use_source(self, table: Table, relation: str, images: dict[Key, Row | None]) -> None:

@@ -14,7 +14,6 @@ from itertools import islice
 
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.rowstore.layout import StoreLayout
-from aurora_mysql.engine.rowstore.load_policy import must_stay
 from aurora_mysql.engine.rowstore.saved_state import SavedState
 from aurora_mysql.engine.rowstore.store_file import StoreFile
 from aurora_mysql.engine.rowstore.succession import list_forked_names, list_new_tables, plan_successions
@@ -31,10 +30,8 @@ from aurora_mysql.util.lsn import Lsn
 
 #: The memory of the commits that wait for the catch-up, and that of a commit apart from its rows.
 _MAX_WAITING_BYTES, _COMMIT_BYTES = 64 << 20, 500
-#: A table that lacks more rows than it has, and than this, is loaded again instead, unless it must stay in the store.
-_MIN_RELOAD_ROWS = 200_000
 _RETRY_S = 0.2
-#: Redo that can't be read looks like deleted redo, so a large table is given up only after this many attempts.
+#: Redo that can't be read looks like deleted redo, so the tables are given up only after this many attempts.
 _MAX_READ_ATTEMPTS = 25
 #: A worker thread decodes up to this many records or bytes at a time.
 _BATCH_RECORDS, _BATCH_BYTES = 500, 4 << 20
@@ -44,7 +41,7 @@ _BATCH_RECORDS, _BATCH_BYTES = 500, 4 << 20
 class RedoSource:
     """The volume that an engine follows. `read` blocks, and yields the existing records between two LSNs.
 
-    With `checkpoints`, the store shares its runs there, and loads large tables only after `Warming.allow_large_loads`.
+    With `checkpoints`, the store shares its runs there, and loads tables only after `Warming.allow_loads`.
     """
 
     volume_id: str
@@ -56,7 +53,6 @@ class RedoSource:
 class _Behind:
     copy: TableCopy
     next_lsn: Lsn
-    spare_rows: int
 
 
 class _UnreadableRedoError(StorageError):
@@ -78,10 +74,8 @@ class CatchUp:
             copy.changed_lsn = one.changed_lsn
             if one.rewrite is not None:
                 copy.add_redefinition(max(saved.lsn, one.next_lsn - 1), one.rewrite)
-            self._tables[one.layout.table.id] = _Behind(copy, one.next_lsn, max(one.rows, _MIN_RELOAD_ROWS))
+            self._tables[one.layout.table.id] = _Behind(copy, one.next_lsn)
         self.storage_names = {one.layout.table.storage_name for one in saved.tables}
-        #: The names of the tables that the catch-up has given up.
-        self.lost: list[tuple[str, str]] = []
         needed = [one.next_lsn for one in saved.tables] or [saved.next_lsn]
         needed += [] if self._is_proved else [saved.lsn]
         #: The commits from `_next_lsn` on are missing. Those from `_first_live_lsn` on are waiting, with their sizes.
@@ -132,7 +126,6 @@ class CatchUp:
             elif not self._is_proved and (self._is_current or self._last_lsn >= self._saved.lsn):
                 raise StorageError(f"its commit at LSN {self._saved.lsn} is not in the volume's history")
             elif self._is_proved and is_catalog_current():
-                self.lost += [_get_name(one.copy) for one in self._tables.values() if one.copy.is_dropped]
                 copies, self._tables = [one.copy for one in self._tables.values() if not one.copy.is_dropped], {}
                 return copies
             else:
@@ -141,7 +134,6 @@ class CatchUp:
     def abandon(self) -> None:
         """Drop the copies that :meth:`run` has not returned."""
         for one in self._tables.values():
-            self.lost.append(_get_name(one.copy))
             one.copy.drop()
 
     def _take_waiting(self) -> list[Commit]:
@@ -157,14 +149,11 @@ class CatchUp:
                 await self._apply(commits)
                 self._failed_reads = 0 if commits else self._failed_reads
             self._next_lsn = end_lsn
-        except QuorumLostError:
-            # The other machines may still be starting. Clients don't wait for tables that are quick to load again.
-            if self._is_current and not self._has_needed_tables():
-                raise
+        except QuorumLostError:  # the other machines may still be starting
             await asyncio.sleep(_RETRY_S)
         except (_UnreadableRedoError, OSError) as error:
             self._failed_reads += 1
-            if self._failed_reads >= _MAX_READ_ATTEMPTS or not self._has_needed_tables():
+            if self._failed_reads >= _MAX_READ_ATTEMPTS:
                 raise StorageError(str(error)) from error
             await asyncio.sleep(_RETRY_S)
 
@@ -216,11 +205,8 @@ class CatchUp:
             found = self._tables.get(change.table_id)
             if found is None or commit.lsn < found.next_lsn or found.copy.is_dropped:
                 continue
-            rows, found.spare_rows = rows + count_rows(change), found.spare_rows - count_rows(change)
-            if found.spare_rows < 0 and not self._is_needed(found):
-                found.copy.drop()
-            else:
-                found.copy.add_change(commit.lsn, change, min(commit.lsn, self._file.get_horizon_lsn()), rows)
+            rows += count_rows(change)
+            found.copy.add_change(commit.lsn, change, min(commit.lsn, self._file.get_horizon_lsn()), rows)
 
     async def _change_schema(self, lsn: Lsn, change: SchemaChange) -> None:
         names, forked = {table.storage_name for table in change.delta.defined_tables}, list_forked_names(change)
@@ -240,27 +226,16 @@ class CatchUp:
             if table.id not in self._tables:
                 layout = StoreLayout(TableKeys(table))
                 copy = TableCopy.create_empty(self._file, self._workers, self._saved.store, layout, lsn)
-                new[table.id] = _Behind(copy, lsn, 0)
+                new[table.id] = _Behind(copy, lsn)
                 self.storage_names.add(table.storage_name)
         # The other copies of such a storage would miss its later rows.
         incomplete |= {table.storage_name for table in tables if table.id not in new}
         kept = {one.copy for one in new.values()}
         for table_id in replaced | {one for one, copy in related.items() if _get_storage(copy) in incomplete}:
             if (copy := self._tables.pop(table_id).copy) not in kept:
-                self.lost.append(_get_name(copy))
                 copy.drop()
         self._tables |= new
-
-    def _is_needed(self, table: _Behind) -> bool:
-        return self._file.holds_all or must_stay(table.copy.last_layout.table, table.copy.rows)
-
-    def _has_needed_tables(self) -> bool:
-        return self._file.holds_all or any(map(self._is_needed, self._tables.values()))
 
 
 def _get_storage(copy: TableCopy) -> str:
     return copy.last_layout.table.storage_name
-
-
-def _get_name(copy: TableCopy) -> tuple[str, str]:
-    return copy.last_layout.table.database, copy.last_layout.table.name

@@ -1,4 +1,4 @@
-"""Decides when tables are exported for a checkpoint, and which of them."""
+"""Decides when the tables are exported for a checkpoint."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from aurora_mysql.engine.collector import Collector
 from aurora_mysql.engine.rowstore.saved_state import Export, Saver
 from aurora_mysql.engine.rowstore.table_copy import TableCopy
 from aurora_mysql.engine.rowstore.table_rows import TableRows
-from aurora_mysql.engine.rowstore.warming import Activity, Warming, is_large
+from aurora_mysql.engine.rowstore.warming import Activity, Warming
 from aurora_mysql.util.lsn import Lsn
 
 _POLL_S = 0.05
@@ -32,18 +32,18 @@ class Exporter:
         self._get_catalog = get_catalog
 
     def list_copies(self) -> list[TableCopy]:
-        """Return the large tables that the store has."""
+        """Return the tables that the store has, and that clients can search."""
         # A draft's copy may lack rows, which only the other copies of its storage would show.
         drafts = self._get_catalog().drafts
         tables = [one for table_id, one in self._tables.items() if table_id not in drafts]
-        return [one.copy for one in tables if is_large(one) and one.copy and one.is_loaded]
+        return [one.copy for one in tables if one.is_searchable and one.copy and one.is_loaded]
 
     def list_missing(self) -> list[Table]:
         """Return the tables and drafts that the store lacks."""
         tables = self._get_catalog().tables_by_id
         return [table for id_, table in tables.items() if id_ not in self._tables or not self._tables[id_].is_loaded]
 
-    async def export_all(self, timeout_s: float) -> Export | None:
+    async def export(self, timeout_s: float) -> Export | None:
         """Export every table and draft, once that is cheap or `timeout_s` has passed. Give up after twice that."""
         began_s, lsn = time.monotonic(), self._collector.collect()
         while (waited_s := time.monotonic() - began_s) < 2 * timeout_s:
@@ -56,23 +56,6 @@ class Exporter:
                 is_whole = export is not None and not any([copy.is_dropped for copy in copies])
                 # Only the tables' notes tell where the redo that creates further ones begins.
                 if export is not None and is_whole and (copies or export.last_lsn < export.next_lsn):
-                    return export
-            await asyncio.sleep(_POLL_S)
-        return None
-
-    async def export(self, timeout_s: float) -> Export | None:
-        """Export the large tables, once loads, schema changes and the present commits have had `timeout_s` to finish.
-
-        Each instance that opens the export would have to apply a commit that it lacks, and fetch the replaced rows.
-        """
-        deadline_s, lsn = time.monotonic() + timeout_s, self._collector.collect()
-        while any(map(is_large, self._tables.values())):
-            is_late = time.monotonic() >= deadline_s
-            if self.is_ready(lsn) or is_late:
-                await self._saver.flush()
-                export = await self._saver.try_export(copies) if (copies := self.list_copies()) else None
-                self._collector.collect()  # this waits for a commit whose rows the core is still installing
-                if export is not None or is_late or not self.list_copies():
                     return export
             await asyncio.sleep(_POLL_S)
         return None

@@ -19,8 +19,9 @@ from aurora_mysql.core._native import Filler, Records, Store, StoreError, StoreF
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
 from aurora_mysql.engine.rowstore.pauses import Pauses
 from aurora_mysql.engine.rowstore.store_file import StoreFile
-from aurora_mysql.engine.rowstore.table_copy import STORE_ERRORS, TableCopy, count_rows
+from aurora_mysql.engine.rowstore.table_copy import SMALL_TABLE_ROWS, STORE_ERRORS, TableCopy, count_rows
 from aurora_mysql.engine.rowstore.table_rows import TableRows
+from aurora_mysql.engine.rowstore.unverified_tables import UnverifiedTables
 from aurora_mysql.engine.rowstore.value_sizes import estimate_text_bytes, measure_largest_row
 from aurora_mysql.engine.rowstore.workers import Workers
 from aurora_mysql.util.lsn import Lsn
@@ -46,12 +47,14 @@ class TableLoader:
         workers: Workers,
         apply_queue: ApplyQueue,
         get_changed_lsn: Callable[[int], Lsn],
+        unverified: UnverifiedTables,
     ) -> None:
+        self._unverified = unverified
         self._file, self._workers, self._column_store = file, workers, workers.column_store
         self._apply_queue, self._get_changed_lsn = apply_queue, get_changed_lsn
-        #: Cleared while a checkpoint may bring the large tables.
-        self.allows_large = asyncio.Event()
-        self.allows_large.set()
+        #: Cleared while a checkpoint may bring the tables.
+        self.allows_loads = asyncio.Event()
+        self.allows_loads.set()
         #: The tables whose last load has run out of room, each with the name of the limit.
         self.exceeded_limits: dict[TableRows, str] = {}
         self._could_overflow = False
@@ -61,7 +64,7 @@ class TableLoader:
         if self.exceeded_limits:
             may_overflow = await self._workers.run(self._file.may_overflow)
             for stored in self.exceeded_limits if may_overflow and not self._could_overflow else ():
-                stored.policy.end_suspension()
+                stored.retry.end_suspension()
             self._could_overflow = may_overflow
 
     def list_unfit(self) -> list[tuple[str, str]]:
@@ -71,17 +74,17 @@ class TableLoader:
 
     def is_deferred(self, stored: TableRows) -> bool:
         is_absent = stored.loading is None and stored.copy is None
-        return is_absent and stored.policy.is_permanent and not self.allows_large.is_set() and self.has_source(stored)
+        return is_absent and not self.allows_loads.is_set() and self.has_source(stored)
 
     def has_source(self, stored: TableRows) -> bool:
         """Return False for a table without a columnar copy, which only a checkpoint can bring."""
         return stored.keys.table.storage_name not in self._column_store.uncopied
 
     def request(self, stored: TableRows) -> None:
-        """Start loading a table that is not in the store, if its policy agrees."""
+        """Start loading a table that is not in the store, unless that has failed lately."""
         is_absent = stored.loading is None and stored.copy is None and not self.is_deferred(stored)
         may_load = is_absent and not stored.duplicates and self.has_source(stored)
-        if may_load and stored.policy.should_load(time.monotonic()):
+        if may_load and not stored.retry.is_suspended(time.monotonic()):
             stored.hold_waiters()
             stored.loading = self._workers.start(self._run(stored))
 
@@ -97,7 +100,7 @@ class TableLoader:
             text = "%r is served by DuckDB, because it doesn't fit in the row store: increase %s"
             log.warning(text, f"{table.database}.{table.name}", self._file.limit_name)
             stored.unload()
-            stored.policy.record_failure(time.monotonic())
+            stored.retry.record_failure(time.monotonic())
         except STORE_ERRORS as error:
             if isinstance(error, StoreError) and stored.copy is not None:
                 self._file.on_failure(stored.copy.store, error)
@@ -111,18 +114,15 @@ class TableLoader:
                 stored.unload()
 
     async def _load(self, stored: TableRows) -> None:
-        table, policy = stored.keys.table, stored.policy
-        await self._count_rows(stored)
-        if not policy.is_small:
+        table, count = stored.keys.table, await self._count_rows(stored)
+        if count > SMALL_TABLE_ROWS:
             stored.release_waiters()
-            if not policy.should_load(time.monotonic()):
-                return
-        async with self._workers.small_jobs if policy.is_small else self._workers.large_jobs:
+        async with self._workers.large_jobs if count > SMALL_TABLE_ROWS else self._workers.small_jobs:
             while (store := self._file.store) is None:
                 await self._workers.run(self._file.create)
             store.advance(*self._file.position)
             native = store.create_table(stored.layout.schema)
-            copy = TableCopy(self._file, self._workers, store, native, stored.layout, policy.rows)
+            copy = TableCopy(self._file, self._workers, store, native, stored.layout, count)
             stored.attach(copy)
             rows, horizon_lsn = 0, self._file.get_horizon_lsn()
             for lsn, change in stored.unapplied.list_changes():
@@ -131,15 +131,15 @@ class TableLoader:
                     copy.add_change(lsn, change, horizon_lsn, rows)
             stored.refresh()
             await self._apply_queue.wait(max(stored.bulk_lsn, self._apply_queue.applied_lsn), [table])
-            await self._fill(stored, store, native)
+            await self._fill(stored, store, native, count)
             self._file.schedule_flush()
             copy.changed_lsn = self._get_changed_lsn(table.id)
+            self._unverified.add([table.storage_name])
             copy.complete(copy.changed_lsn)
-            policy.record_load(stored.hits)
             self.exceeded_limits.pop(stored, None)
 
-    async def _fill(self, stored: TableRows, store: Store, native: Table) -> None:
-        filler, parts = native.begin_load(self._file.path.parent), self._encode(stored, store, native)
+    async def _fill(self, stored: TableRows, store: Store, native: Table, count: int) -> None:
+        filler, parts = native.begin_load(self._file.path.parent), self._encode(stored, store, native, count)
         if stored.keys.table.is_rebuild:  # no client needs this table yet
             pauses = Pauses(lambda: self._file.position[0], 1)
             await self._workers.run_steps(pauses.add_to(self._fill_in_steps(store, filler, parts, pauses)))
@@ -158,44 +158,43 @@ class TableLoader:
                 yield True
         self._file.finish_fill(store, filler, pauses.pause)
 
-    async def _count_rows(self, stored: TableRows) -> None:
-        """Update the table's size once DuckDB has its last bulk change."""
+    async def _count_rows(self, stored: TableRows) -> int:
+        """Return the table's size once DuckDB has its last bulk change."""
         lsn, sql = stored.bulk_lsn, f"SELECT count(*) FROM vol.main.{stored.keys.table.physical_name}"
         await self._apply_queue.wait(lsn, [stored.keys.table])
         if self._is_unwritten(stored):
-            stored.policy.rows = 0
-            return
-        stored.policy.rows = await self._workers.query(lambda cursor: int(cursor.execute(sql).fetchall()[0][0]))
+            return 0
+        return await self._workers.query(lambda cursor: int(cursor.execute(sql).fetchall()[0][0]))
 
     def _is_unwritten(self, stored: TableRows) -> bool:
         return stored.keys.table.storage_name in self._column_store.unwritten
 
-    def _encode(self, stored: TableRows, store: Store, native: Table) -> Generator[Records]:
+    def _encode(self, stored: TableRows, store: Store, native: Table, count: int) -> Generator[Records]:
         batches: list[pa.RecordBatch] = []
         rows = size_bytes = written_bytes = record_bytes = 0
-        if not stored.policy.is_small and not self._column_store.file.is_complete:
+        if count > SMALL_TABLE_ROWS and not self._column_store.file.is_complete:
             # A load begins by reading whole columns, which would be fetched from the chunk store in vain.
-            self._check_room(store, self._estimate_text_bytes(stored))
-        with closing(self._fetch(stored)) as fetched:
+            self._check_room(store, self._estimate_text_bytes(stored, count))
+        with closing(self._fetch(stored, count)) as fetched:
             for batch in fetched:
                 batches.append(batch)
                 rows, size_bytes = rows + batch.num_rows, size_bytes + batch.get_total_buffer_size()
                 if size_bytes - written_bytes >= _LOAD_BYTES:
                     records = native.encode_for_load(stored.layout.convert(batches))
                     record_bytes += records.size_bytes
-                    self._check_room(store, (record_bytes - rows * _SLOT_BYTES) * stored.policy.rows // rows)
+                    self._check_room(store, (record_bytes - rows * _SLOT_BYTES) * count // rows)
                     yield records
                     batches, written_bytes = [], size_bytes
-                    stored.read_share = rows / max(rows, stored.policy.rows)
+                    stored.read_share = rows / max(rows, count)
         if batches:
             records = native.encode_for_load(stored.layout.convert(batches))
             self._check_room(store, record_bytes + records.size_bytes - rows * _SLOT_BYTES)
             yield records
 
-    def _estimate_text_bytes(self, stored: TableRows) -> int:
+    def _estimate_text_bytes(self, stored: TableRows, count: int) -> int:
         cursor = self._column_store.borrow()
         try:
-            return estimate_text_bytes(cursor, stored.keys.table, stored.policy.rows)
+            return estimate_text_bytes(cursor, stored.keys.table, count)
         finally:
             self._column_store.release(cursor)
 
@@ -203,13 +202,13 @@ class TableLoader:
         if table_bytes > self._file.update_limit(store) and not self._file.may_overflow():
             raise StoreFullError("the table doesn't fit")
 
-    def _fetch(self, stored: TableRows) -> Generator[pa.RecordBatch]:
+    def _fetch(self, stored: TableRows, count: int) -> Generator[pa.RecordBatch]:
         if self._is_unwritten(stored):
             return
         cursor, is_complete = self._column_store.borrow(), False
         try:
             # The copies of a batch don't count towards DuckDB's memory limit.
-            row_bytes = measure_largest_row(cursor, stored.keys.table) if stored.policy.rows or stored.bulk_lsn else 0
+            row_bytes = measure_largest_row(cursor, stored.keys.table) if count or stored.bulk_lsn else 0
             batch_rows = min(_LOAD_BYTES // (1 + row_bytes) + 1, _FETCH_ROWS)
             with cursor.sql(stored.layout.build_select()).to_arrow_reader(batch_rows) as reader:
                 yield from (batch for batch in reader if batch.num_rows)

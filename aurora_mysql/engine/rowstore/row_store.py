@@ -24,7 +24,6 @@ from aurora_mysql.engine.rowstore.catch_up import CatchUp, RedoSource
 from aurora_mysql.engine.rowstore.downloads import maintain_regularly
 from aurora_mysql.engine.rowstore.exporter import Exporter
 from aurora_mysql.engine.rowstore.hot_keys import HotKeys, list_hot_keys, warm_tables
-from aurora_mysql.engine.rowstore.load_policy import Coverage, must_stay
 from aurora_mysql.engine.rowstore.loader import TableLoader
 from aurora_mysql.engine.rowstore.merger import merge_regularly
 from aurora_mysql.engine.rowstore.redefinition import plan_more_indexes
@@ -34,8 +33,9 @@ from aurora_mysql.engine.rowstore.shared_files import SharedFiles
 from aurora_mysql.engine.rowstore.store_file import StoreFile
 from aurora_mysql.engine.rowstore.succession import list_forked_names, list_new_tables, plan_successions
 from aurora_mysql.engine.rowstore.table_changes import TableChanges
-from aurora_mysql.engine.rowstore.table_copy import TableCopy, count_rows, estimate_growth
+from aurora_mysql.engine.rowstore.table_copy import SMALL_TABLE_ROWS, TableCopy, count_rows, estimate_growth
 from aurora_mysql.engine.rowstore.table_rows import MAX_WAIT_S, TableRows
+from aurora_mysql.engine.rowstore.unverified_tables import UnverifiedTables
 from aurora_mysql.engine.rowstore.warming import Warming
 from aurora_mysql.engine.rowstore.workers import Workers
 from aurora_mysql.engine.time_slice import wait_unless_killed
@@ -53,8 +53,8 @@ log = logging.getLogger(__name__)
 BULK_ROWS = 10_000
 #: Statements wait this long for the catch-up of a large table, which DuckDB's scans would only slow down.
 _MAX_LARGE_WAIT_S = 30.0
-#: Unused tables are looked for this often.
-_EVICTION_INTERVAL_S = 60.0
+#: The tables are counted this often, because the changes give only estimates.
+_COUNT_INTERVAL_S = 60.0
 
 
 class RowStore:
@@ -92,7 +92,11 @@ class RowStore:
         self._workers = Workers(executor, column_store)
         self.changes = TableChanges(get_horizon_lsn, collector.collect)
         self._tables: dict[int, TableRows] = {}
-        self.loader = TableLoader(self.file, self._workers, apply_queue, self.changes.changed_lsn)
+        self.unverified = UnverifiedTables(directory if redo else None)
+        #: Further commits come from the present writer, or follow a checkpoint of runs. Older redo may have duplicate
+        #: keys or copy rows by SQL, so the tables that it creates are loaded from DuckDB.
+        self.has_recent_redo = False
+        self.loader = TableLoader(self.file, self._workers, apply_queue, self.changes.changed_lsn, self.unverified)
         self.warming = Warming(self.loader, self._tables, self.table, self._estimate_rows)
         self.saver = Saver(self.file, self._workers, redo.volume_id if redo else "", self._list_saveable)
         self.exporter = Exporter(self._tables, self.warming, self.saver, collector, get_catalog)
@@ -114,19 +118,23 @@ class RowStore:
 
     async def open(self) -> None:
         """Start catching up with what the previous process has saved, and saving. This precedes all commits."""
-        self._start_service(self._evict_regularly())
+        self._start_service(self._count_regularly())
         self._start_service(merge_regularly(self.file, self._workers, self.saver))
         sizes = await self._workers.run(self._workers.column_store.table_rows)
         if self.redo is not None:
             await self._open_saved(self.redo)
-        self._set_sizes(sizes)
+        self._sizes = Counter(sizes)
+        for table_id in self._get_catalog().tables_by_id:
+            self._watch(table_id)
         self.warming.update()
 
-    def hold_all(self) -> None:
-        """Keep every table from now on, and each new one from its creation."""
-        if not self.file.holds_all:
-            self.file.hold_all()
-            self._set_sizes(self._sizes)
+    def _watch(self, table_id: int) -> None:
+        if self.table(table_id) is not None:
+            self.warming.watch(table_id)
+
+    def is_large(self, table: TableDefinition) -> bool:
+        """Return True if a load of the table, or of one of its indexes, is too slow for a statement to wait for."""
+        return self._sizes[table.storage_name] > SMALL_TABLE_ROWS
 
     def lacks_uncopied_tables(self) -> bool:
         """Return True if a table is neither in the store nor in DuckDB."""
@@ -137,27 +145,11 @@ class RowStore:
         return self._sizes[stored.keys.table.storage_name]
 
     async def _measure_tables(self) -> None:
-        self._set_sizes(await self._workers.run(self._workers.column_store.table_rows))
-
-    def _set_sizes(self, sizes: dict[str, int]) -> None:
-        self._sizes = Counter(sizes)
-        for table in self._get_catalog().tables_by_id.values():
-            self._keep_if_large(table)
-
-    def _keep_if_large(self, table: TableDefinition) -> None:
-        if not self.file.holds_all:
-            if not must_stay(table, self._sizes[table.storage_name]):
-                return
-            # A draft shares the rows of the table that it will replace, and ALTER TABLE loads its own copy.
-            if table.is_rebuild or self._get_catalog().tables.get((table.database, table.name)) is not table:
-                return
-        if (stored := self.table(table.id)) is not None and not stored.policy.is_permanent:
-            stored.policy.is_permanent = True
-            self.warming.watch(table.id)
+        self._sizes = Counter(await self._workers.run(self._workers.column_store.table_rows))
 
     async def _open_saved(self, redo: RedoSource) -> None:
         if self.file.shared is not None:
-            self.warming.defer_large_loads()
+            self.warming.defer_loads()
             self._start_service(maintain_regularly(self.file, self.file.shared))
         try:
             if self.file.path.exists():
@@ -193,12 +185,12 @@ class RowStore:
         if failure := "the row store was discarded" if task.cancelled() else task.result():
             raise StorageError(f"it can't catch up: {failure}")
 
-    def list_large_tables(self) -> list[tuple[Table, int]]:
-        """Return the large tables that the store has, with their ids."""
+    def list_tables(self) -> list[tuple[Table, int]]:
+        """Return the tables that the store has, with their ids."""
         return [(copy.native, copy.last_layout.table.id) for copy in self.exporter.list_copies()]
 
     async def list_hot_keys(self) -> HotKeys:
-        return await self._workers.run(list_hot_keys, self.list_large_tables())
+        return await self._workers.run(list_hot_keys, self.list_tables())
 
     def _start_catch_up(self, saved: SavedState, redo: RedoSource, *, replaces: bool) -> asyncio.Task[str | None]:
         assert self._catch_up is None
@@ -224,11 +216,15 @@ class RowStore:
 
     async def _run_catch_up(self, catch_up: CatchUp, saved: SavedState, *, replaces: bool) -> str | None:
         """Return the reason for a failure."""
-        began_s = time.monotonic()
+        began_s, has_recent_redo = time.monotonic(), self.has_recent_redo
+        verified = set(catch_up.storage_names) if self.unverified.is_marked else set()
         try:
             copies = await catch_up.run(lambda: self.changes.schema_lsn >= self._installed_schema_lsn)
+            if not saved.is_shared and not (has_recent_redo and self.unverified.is_marked):
+                self.unverified.add(catch_up.storage_names - verified - self._workers.column_store.uncopied.keys())
             for copy in copies:
-                self._adopt(copy, saved.lsn, replaces=replaces)
+                if self._adopt(copy, saved.lsn, replaces=replaces) and saved.is_shared and saved.lsn:
+                    self.unverified.discard([copy.layout.table.storage_name])
             # A refresh collects, so every copy must have its owner first.
             for rows in list(self._tables.values()):
                 rows.refresh()
@@ -243,54 +239,41 @@ class RowStore:
         finally:
             self._catch_up = None
             catch_up.abandon()
-            for key in catch_up.lost:
-                if (table := self._get_catalog().tables.get(key)) and (stored := self.table(table.id)):
-                    stored.policy.want()
-                    self.warming.watch(table.id)
             self.warming.resume()
         return None
 
-    def _adopt(self, copy: TableCopy, min_lsn: Lsn, *, replaces: bool) -> None:
+    def _adopt(self, copy: TableCopy, min_lsn: Lsn, *, replaces: bool) -> bool:
+        """Give a copy to its table, or drop it and return False."""
         stored = self.table(copy.layout.table.id)
         if stored is None or stored.keys.table != copy.layout.table:
             copy.drop()
-            return
+            return False
         if replaces and stored.copy is not None and stored.copy.may_yield_to(copy):
             stored.unload()
         if stored.copy or stored.loading:
             copy.drop()
-            return
+            return False
         self.loader.exceeded_limits.pop(stored, None)
-        stored.policy.rows = copy.rows
-        stored.policy.record_load(stored.hits)
         copy.complete(min_lsn)
         if self.redo is not None:
             copy.start_prefetch()
         stored.attach(copy)
+        return True
 
     def mark_current(self) -> None:
         """Record that the engine has every commit that an earlier process may have had."""
+        self.has_recent_redo = True
         if self._catch_up is not None:
             self._catch_up[0].mark_current()
 
-    def become_writer(self) -> None:
-        self.mark_current()
-        self.warming.stop_following()
-
     def list_loaded(self) -> list[tuple[int, int]]:
-        """Return the id and the approximate number of rows of each table that readers should have too."""
+        """Return the id and the approximate number of rows of each table. Readers of release 0.6 load only those."""
         # Readers need the copy of an ALTER TABLE as soon as the writer does.
         rebuilds = [one.copy for one in self._tables.values() if one.copy and one.loading and one.keys.table.is_rebuild]
         return [(copy.last_layout.table.id, copy.rows) for copy in (*self._list_used(), *rebuilds)]
 
     def _list_used(self) -> list[TableCopy]:
         return [one.copy for one in self._tables.values() if one.copy is not None and one.copy.is_complete]
-
-    def get_coverage(self, table: TableDefinition) -> Coverage:
-        stored = self._tables.get(table.id)
-        if stored is None or not stored.policy.is_permanent or stored.policy.has_failed or stored.duplicates:
-            return Coverage.NONE
-        return Coverage.SERVED if stored.is_loaded else Coverage.PENDING
 
     def has_room(self, *, for_large: bool) -> bool:
         """Return False while large or small commits must wait, because the store is too far behind with a table."""
@@ -329,18 +312,21 @@ class RowStore:
                     self.file.discard()  # the file would keep most of its size
             else:
                 await self.saver.save(SAVE_INTERVAL_S)
+                self._record_save()
 
-    async def _evict_regularly(self) -> None:
+    def _record_save(self) -> None:
+        if self._catch_up is None:  # its tables are not among the unverified ones yet
+            self.unverified.record_save()
+
+    async def save_for_shutdown(self) -> None:
+        await self.saver.save_for_shutdown()
+        self._record_save()
+
+    async def _count_regularly(self) -> None:
         while True:
-            await asyncio.sleep(_EVICTION_INTERVAL_S)
-            self._workers.start(self._measure_tables())  # the changes give only estimates
+            await asyncio.sleep(_COUNT_INTERVAL_S)
+            self._workers.start(self._measure_tables())
             self._workers.start(self.loader.retry_unfit())
-            self._collect_hits()
-            for table_id, stored in self._tables.items():
-                is_own = stored.is_loaded and table_id not in self.warming.followed
-                if is_own and stored.policy.check_unused(stored.hits, time.monotonic()):
-                    stored.policy.record_load(stored.hits)  # its earlier searches no longer count
-                    stored.unload()
 
     @property
     def hits(self) -> int:
@@ -366,18 +352,16 @@ class RowStore:
         """Ask for a table to be loaded, wait if that is quick, and return whether it is readable. Raises 1317."""
         if stored.readable is None and self._tables.get(stored.keys.table.id) is stored:
             self.misses += 1
-            stored.policy.misses += not only_if_small
             if self._catch_up is not None and stored.keys.table.storage_name in self._catch_up[0].storage_names:
-                await self._wait_for_catch_up(
-                    ctx, self._catch_up[1], _MAX_LARGE_WAIT_S if stored.policy.is_permanent else MAX_WAIT_S
-                )
+                max_wait_s = _MAX_LARGE_WAIT_S if self.is_large(stored.keys.table) else MAX_WAIT_S
+                await self._wait_for_catch_up(ctx, self._catch_up[1], max_wait_s)
                 return stored.readable is not None
             self.loader.request(stored)
             if stored.loading is not None:
                 self.warming.watch(stored.keys.table.id)
             if stored.waited is not None:
                 await asyncio.shield(stored.waited)
-            if stored.policy.is_permanent and stored.copy is not None and stored.is_loaded and not only_if_small:
+            if stored.copy is not None and stored.is_loaded and not only_if_small:
                 await stored.copy.wait_until_idle(ctx)  # DuckDB would have to scan the table for each lookup
         return stored.readable is not None
 
@@ -390,9 +374,8 @@ class RowStore:
             elif stored.copy is not None and stored.is_loaded and not stored.copy.is_idle:
                 await stored.copy.wait_until_idle()
             elif self.loader.is_deferred(stored):
-                await self.loader.allows_large.wait()
+                await self.loader.allows_loads.wait()
             else:
-                stored.policy.want()
                 self.loader.request(stored)
                 if stored.loading is None or has_waited_for_load:
                     break
@@ -411,14 +394,13 @@ class RowStore:
     def may_hold(self, table: TableDefinition) -> bool:
         """Return False if the table has lately failed to fit in the store."""
         stored = self.table(table.id)
-        return stored is not None and not stored.policy.is_suspended(time.monotonic())
+        return stored is not None and not stored.retry.is_suspended(time.monotonic())
 
     def prepare_successor(self, table: TableDefinition, successor: TableDefinition) -> Callable[[], bool]:
-        """Load `successor` if `table` is in use. Return a function that says whether nothing is left to wait for."""
+        """Load `successor` if the store has `table`. Return a function that says whether that is done."""
         old, new = self.table(table.id), self.table(successor.id)
         if old is None or new is None or old.copy is None:
             return lambda: True
-        new.policy.want()
         self.loader.request(new)
         return lambda: new.loading is None and (new.copy is None or new.copy.is_idle)
 
@@ -444,7 +426,7 @@ class RowStore:
                     await stored.copy.wait_until_idle(ctx)
 
     def change_schema(self, commit: Commit, replaced: Sequence[TableDefinition]) -> None:
-        """Pass on the rows of the definitions that the catalog has `replaced`, or else the demand for them.
+        """Pass on the rows of the definitions that the catalog has `replaced`, and create or load the others.
 
         The collector must be paused.
         """
@@ -457,18 +439,17 @@ class RowStore:
             self.loader.exceeded_limits.pop(old, None)
             self._earlier_hits += old.hits
             old.unload()
-            successor = self._get_catalog().tables.get((old.keys.table.database, old.keys.table.name))
-            if successor is not None and (stored := self.table(successor.id)) and stored.copy is None:
-                stored.policy.misses += old.policy.misses
-                self.warming.watch(successor.id)
+        uncopied = self._workers.column_store.uncopied
         for table in list_new_tables(commit.schema) if self.file.holds_all else ():
-            self._create_copy(table, commit.lsn)
+            if self.has_recent_redo or table.storage_name in uncopied:
+                self._create_copy(table, commit.lsn)
         withheld, self._withheld_ids = self._withheld_ids, set()
         self._add_to_copies(commit, {one: stored for one in withheld if (stored := self.table(one))})
         if withheld:
             self.file.schedule_flush()
         for table in commit.schema.delta.defined_tables:
-            self._keep_if_large(table)
+            if (stored := self.table(table.id)) is not None and stored.readable is None:
+                self.warming.watch(table.id)
         # DuckDB may have copied a large table's rows by a statement, which no change shows.
         if may_copy_rows(commit.schema):
             self._workers.start(self._measure_tables())
@@ -502,7 +483,7 @@ class RowStore:
             if not one.is_fork:
                 old = old_tables.pop(one.source_id)
                 old.detach()
-                stored.policy, stored.hits = old.policy, old.hits
+                stored.retry, stored.hits = old.retry, old.hits
             elif one.source_id in drafts:
                 one.source.defer_builds()  # each step of a long migration would otherwise build the same new indexes
             stored.attach(one.carry_out(lsn))
@@ -542,8 +523,6 @@ class RowStore:
                 continue
             self.changes.record_rows(table_id, lsn, upserts + deletes)
             self._sizes[stored.keys.table.storage_name] += inserted - deletes
-            if inserted > deletes and not stored.policy.is_permanent:
-                self._keep_if_large(stored.keys.table)
             if stored.bulk_lsn != lsn:
                 stored.unapplied.add(batch)
             if stored.copy is None or (batch.schema and table_id in self._withheld_ids):
@@ -556,8 +535,8 @@ class RowStore:
                 stored.copy.rows += inserted - deletes
         for commit in batch.commits if lacking else ():
             self._add_to_copies(commit, lacking)
-        if is_changed and not self.file.schedule_flush():
-            asyncio.get_running_loop().call_soon(self._shed_load)  # the caller may be about to read the table
+        if is_changed:
+            self.file.schedule_flush()
 
     def _prepare_tables(self, commit: Commit) -> None:
         """Record a commit's schema change and its bulk changes."""
@@ -612,13 +591,6 @@ class RowStore:
     def _has_large_memtables(self) -> bool:
         return sum(self._measure_memtables().values()) >= self.file.overload_bytes
 
-    def _shed_load(self) -> None:
-        """Unload the table with the largest memtable. If that table must stay, commits wait for the flush instead."""
-        if self._has_large_memtables():
-            sizes = self._measure_memtables()
-            if not (largest := max(sizes, key=sizes.__getitem__)).policy.is_permanent:
-                largest.suspend("its changes arrive faster than they can be written")
-
     def _replace_store(self, store: Store, error: Exception, *, may_be_full: bool = True) -> None:
         """Start again with an empty store. If the file `may_be_full`, the largest table stays out for a while."""
         # The traceback would keep the store, and thus its file, alive until the next full garbage collection.
@@ -627,7 +599,7 @@ class RowStore:
             return
         self.file.discard(error)
         if self.file.shared is not None:
-            self.warming.defer_large_loads()
+            self.warming.defer_loads()
         if self._catch_up is not None:
             self._catch_up[1].cancel()
         self._collect_hits()

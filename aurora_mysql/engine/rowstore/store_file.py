@@ -101,7 +101,7 @@ class StoreFile:
         self._path = self.path if is_kept else None
         #: The LSN and the time of the last commit that the engine has installed.
         self.position = ZERO_LSN, 0
-        #: The store is meant to have every table, because DuckDB and the checkpoints' files may lack them.
+        #: The cluster may take checkpoints of runs, so the store may have the only form of a table.
         self.holds_all = False
         #: A write of commits is waiting for room.
         self.is_waiting = False
@@ -162,7 +162,7 @@ class StoreFile:
 
     @property
     def pressure(self) -> float:
-        """The memtables' share of the size at which a table is unloaded, while a flush is running."""
+        """The memtables' share of the size at which commits wait, while a flush is running."""
         return 0.0 if self._flushing is None or self.store is None else self.store.memtable_bytes / self.overload_bytes
 
     async def wait_for_flush(self) -> None:
@@ -202,8 +202,8 @@ class StoreFile:
 
     def hold_all(self) -> None:
         with self._open_lock:
-            self.holds_all = True
-            if self.store is not None:
+            was_held, self.holds_all = self.holds_all, True
+            if self.store is not None and not was_held:
                 self.store.keep_snapshots()
 
     def open_saved(self, path: Path) -> Store:

@@ -25,7 +25,6 @@ from aurora_mysql.core._native import (
 from aurora_mysql.engine.commit_log import MAX_INLINE_ENCODED_ROWS
 from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.engine.rowstore.layout import Batch, StoreLayout
-from aurora_mysql.engine.rowstore.load_policy import SMALL_TABLE_ROWS
 from aurora_mysql.engine.rowstore.native_changes import apply_change, collect_change, copy_rows, split_changes
 from aurora_mysql.engine.rowstore.pauses import Pauses
 from aurora_mysql.engine.rowstore.redefinition import Redefinition
@@ -41,6 +40,8 @@ from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 log = logging.getLogger(__name__)
 
+#: A statement waits for the load of a table of up to this size. DuckDB serves a larger one meanwhile.
+SMALL_TABLE_ROWS = 10_000
 #: A commit of up to this many rows is applied before it is visible. A worker thread applies larger ones in parts.
 MAX_INLINE_ROWS = 2000
 #: A commit with this many rows of a table bypasses the memtable.

@@ -13,7 +13,7 @@ from aurora_mysql.core._native import StoreError
 from aurora_mysql.engine.collector import Collector
 from aurora_mysql.engine.keys import Key, TableKeys
 from aurora_mysql.engine.rowstore.layout import StoreLayout
-from aurora_mysql.engine.rowstore.load_policy import LoadPolicy
+from aurora_mysql.engine.rowstore.retry_delay import RetryDelay
 from aurora_mysql.engine.rowstore.store_file import NEWEST, StoreFile
 from aurora_mysql.engine.rowstore.table_copy import ReloadError, TableCopy
 from aurora_mysql.engine.rowstore.unapplied import UnappliedRows
@@ -22,7 +22,7 @@ from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 log = logging.getLogger(__name__)
 
-#: Statements stop waiting for a table after this time, and DuckDB serves them, if it has the table's indexes.
+#: Statements stop waiting for a table after this time, and DuckDB serves them if it has a columnar copy.
 MAX_WAIT_S = 1.0
 
 #: Ranges of an index. Both bounds are inclusive, and may be prefixes of a key.
@@ -47,7 +47,7 @@ class TableRows:
         self._collector = collector
         #: The native table to which the core's installer writes. It is the copy's, while that has no backlog.
         self.target: _native.Table | None = None
-        self.policy = LoadPolicy()
+        self.retry = RetryDelay()
         self.unapplied = UnappliedRows(keys)
         #: The LSN of the newest bulk change, which `unapplied` lacks.
         self.bulk_lsn = ZERO_LSN
@@ -76,6 +76,11 @@ class TableRows:
     def is_loaded(self) -> bool:
         """True if the store has all rows, although commits may be waiting to be applied."""
         return self.copy is not None and self.copy.is_complete
+
+    @property
+    def is_searchable(self) -> bool:
+        """False for the table that an ALTER TABLE is filling."""
+        return not self.keys.table.is_rebuild
 
     @property
     def loaded_share(self) -> float:
@@ -190,10 +195,9 @@ class TableRows:
             self.waited = self._wait_timer = None
 
     def unload(self) -> None:
-        """Remove the table from the native store, and stop loading it. It returns by itself if it was in demand."""
+        """Remove the table from the native store, and stop loading it. It is then loaded again."""
         if (copy := self.detach()) is not None:
             copy.drop()
-        self.policy.record_unload(self.hits)
         self._on_cold(self.keys.table.id)
 
     def _handle_failure(self, error: Exception) -> None:
@@ -209,4 +213,4 @@ class TableRows:
         table = self.keys.table
         log.warning("%r is served by DuckDB instead of the row store: %s", f"{table.database}.{table.name}", reason)
         self.unload()
-        self.policy.record_failure(time.monotonic())
+        self.retry.record_failure(time.monotonic())

@@ -5,9 +5,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterator, Mapping
 from itertools import chain
-from weakref import WeakSet
 
-from aurora_mysql.core._native import Rows
 from aurora_mysql.engine.keys import Key, TableKeys
 from aurora_mysql.redo.batch import CommitBatch
 from aurora_mysql.redo.record import Commit, Row, TableChange
@@ -15,32 +13,6 @@ from aurora_mysql.util.lsn import Lsn
 
 #: A commit's LSN, and one of its changes.
 LoggedChange = tuple[Lsn, TableChange]
-_MAX_FOLLOWED_ROWS, _MAX_FOLLOWED_BYTES = 10_000, 16 << 20
-
-
-class ChangeFollower:
-    """Queues a table's changes for one consumer, and drops them for good if that falls too far behind."""
-
-    def __init__(self) -> None:
-        self._changes: list[TableChange] | None = []
-        self._rows = self._size_bytes = 0
-
-    def add(self, change: TableChange) -> None:
-        self._rows += len(change.upserts) + len(change.deletes)
-        self._size_bytes += change.upserts.size_bytes if isinstance(change.upserts, Rows) else 0
-        if self._changes is None or self._rows > _MAX_FOLLOWED_ROWS or self._size_bytes > _MAX_FOLLOWED_BYTES:
-            self.abandon()
-        else:
-            self._changes.append(change)
-
-    def take(self) -> list[TableChange] | None:
-        """Return the changes since the last call, or None if some were dropped."""
-        if changes := self._changes:
-            self._changes, self._rows, self._size_bytes = [], 0, 0
-        return changes
-
-    def abandon(self) -> None:
-        self._changes = None
 
 
 class UnappliedRows:
@@ -56,24 +28,15 @@ class UnappliedRows:
         self._rows: dict[Key, Row | None] = {}
         self._lsns: dict[Key, Lsn] = {}
         self._unique: dict[tuple[str, Key], Row] = {}
-        self._followers = WeakSet[ChangeFollower]()
 
     def add(self, batch: CommitBatch) -> None:
         self._new.append(batch)
-        for follower in self._followers or ():
-            for change in self._select(batch.join()):
-                follower.add(change)
 
     def _select(self, commit: Commit) -> list[TableChange]:
         return [change for change in commit.changes if change.table_id == self._keys.table.id]
 
     def _list_batch_images(self, batch: CommitBatch) -> Iterator[tuple[Key, Row | None]]:
-        return chain.from_iterable(map(self.list_images, self._select(batch.join())))
-
-    def follow(self) -> ChangeFollower:
-        """Return a queue that receives the changes from now on, for as long as it exists."""
-        self._followers.add(follower := ChangeFollower())
-        return follower
+        return chain.from_iterable(map(self._list_images, self._select(batch.join())))
 
     def list_changes(self) -> list[LoggedChange]:
         commits = [commit for batch in (*self._indexed, *self._new) for commit in batch.commits]
@@ -113,7 +76,7 @@ class UnappliedRows:
             if self._unique.get(entry) is row:
                 del self._unique[entry]
 
-    def list_images(self, change: TableChange) -> Iterator[tuple[Key, Row | None]]:
+    def _list_images(self, change: TableChange) -> Iterator[tuple[Key, Row | None]]:
         yield from ((self._keys.values_key(values), None) for values in change.deletes)
         yield from ((self._keys.row_key(row), row) for row in change.upserts)
 

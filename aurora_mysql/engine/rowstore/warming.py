@@ -1,17 +1,15 @@
-"""Loads the tables that no statement is waiting for, and reports the progress.
-
-These are the large tables, those that the writer has, and those that were in use before.
-"""
+"""Loads the tables that the row store lacks, and reports the progress."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from enum import StrEnum
 
 from aurora_mysql.engine.rowstore.loader import TableLoader
+from aurora_mysql.engine.rowstore.table_copy import SMALL_TABLE_ROWS
 from aurora_mysql.engine.rowstore.table_rows import TableRows
 
 log = logging.getLogger(__name__)
@@ -20,7 +18,7 @@ _INTERVAL_S, _LOG_INTERVAL_S = 0.1, 10.0
 
 
 class Activity(StrEnum):
-    """The work that the store is doing for its large tables. The values appear in `status` and in a metric."""
+    """The work that the store is doing for its tables. The values appear in `status` and in a metric."""
 
     READY = "ready"
     WAITING = "waiting"
@@ -35,10 +33,10 @@ class Warming:
     """Belongs to the event loop, but any thread may read the attributes.
 
     Attributes:
-        percent: the share of the wanted rows that are in the store, or the progress of a catch-up.
-        is_warm: nothing is left to wait for. The store has each wanted table and index, or has failed to load it.
-        is_filling: the store has not had all large tables since the start, or since it lost its file.
-        needs_file: set while the loads of large tables wait, because a checkpoint may make them unnecessary.
+        percent: the share of the rows that are in the store, or the progress of a catch-up.
+        is_warm: nothing is left to wait for. The store has each table and index, or has failed to load it.
+        is_filling: the store has not had all tables since the start, or since it lost its file.
+        needs_file: set while the loads wait, because a checkpoint may make them unnecessary.
         has_built: set when a large table or one of its indexes is complete, which a crash should not undo.
     """
 
@@ -52,8 +50,6 @@ class Warming:
         self._loader, self._tables, self._find_table, self._estimate_rows = loader, tables, find_table, estimate_rows
         self.percent, self.is_warm, self.is_filling, self.activity = 100.0, True, False, Activity.READY
         self.needs_file, self.has_built = asyncio.Event(), asyncio.Event()
-        #: The rows of each table in the writer's store. A reader may not have created such a table yet.
-        self.followed: dict[int, int] = {}
         self._missing: set[int] = set()
         #: The storage names of the large tables that are being loaded or indexed.
         self._unbuilt: set[str] = set()
@@ -64,25 +60,11 @@ class Warming:
 
     @property
     def has_tables(self) -> bool:
-        """False while a new file lacks large tables."""
+        """False while a new file lacks tables."""
         return not self.is_filling or self.activity == Activity.CATCHING_UP
 
-    def follow(self, tables: Iterable[tuple[int, int]]) -> None:
-        """Keep the tables of the writer, which are given by id with their numbers of rows."""
-        self.followed = dict(tables)
-        self._missing.update(self.followed)
-        self.update()
-
-    def stop_following(self) -> None:
-        """Keep wanting the tables of the previous writer, after this instance has become the writer."""
-        for table_id in self.followed.keys() & self._missing:
-            if (stored := self._find_table(table_id)) is not None:
-                stored.policy.want()
-        self.followed = {}
-        self.update()
-
     def watch(self, table_id: int) -> None:
-        """Consider a table that has left the store or fallen behind, or whose load has begun."""
+        """Consider a table that is new, or has left the store or fallen behind."""
         self._missing.add(table_id)
         self._schedule()
 
@@ -96,22 +78,22 @@ class Warming:
         self._missing.update(self._tables)
         self.update()
 
-    def defer_large_loads(self) -> None:
-        self._loader.allows_large.clear()
+    def defer_loads(self) -> None:
+        self._loader.allows_loads.clear()
         self.needs_file.set()
 
-    def allow_large_loads(self) -> None:
+    def allow_loads(self) -> None:
         self.update()
         self.needs_file.clear()
-        self._loader.allows_large.set()
+        self._loader.allows_loads.set()
         self.update()
 
-    def lacks_large_tables(self) -> bool:
-        return any([is_large(one) and not one.is_loaded for one in self._tables.values()])
+    def lacks_tables(self) -> bool:
+        return any([one.is_searchable and not one.is_loaded for one in self._tables.values()])
 
     def close(self) -> None:
         self._is_closed = True
-        self._loader.allows_large.set()
+        self._loader.allows_loads.set()
         self.update()
 
     def update(self) -> None:
@@ -138,17 +120,15 @@ class Warming:
         """Request the missing tables. Return the activity, the stored share of the rows, and whether that is final."""
         now_s, missing = time.monotonic(), self._list_missing()
         for stored in missing:
-            if stored.keys.table.id in self.followed and not stored.is_loaded:
-                stored.policy.want()
             self._loader.request(stored)
-        expected = [one for one in missing if not one.duplicates and not one.policy.is_suspended(now_s)]
-        unbuilt = [one for one in expected if one.policy.is_permanent and (not one.is_loaded or _is_indexing(one))]
-        names = {one.keys.table.storage_name for one in unbuilt if one.copy is not None}
+        expected = [one for one in missing if not one.duplicates and not one.retry.is_suspended(now_s)]
+        unbuilt = [one for one in expected if not one.is_loaded or _is_indexing(one)]
+        names = {one.keys.table.storage_name for one in unbuilt if one.copy and one.copy.rows > SMALL_TABLE_ROWS}
         if self._unbuilt - names:
             self.has_built.set()
         self._unbuilt = names
         activity = Activity.INDEXING if any(map(_is_indexing, unbuilt)) else Activity.READY
-        if any([is_large(one) and not one.is_loaded for one in unbuilt]):
+        if any([one.is_searchable and not one.is_loaded for one in unbuilt]):
             activity = Activity.WAITING if self.needs_file.is_set() else Activity.BUILDING
         return activity, self._measure_share(missing) if missing else 1.0, not expected
 
@@ -156,9 +136,7 @@ class Warming:
         missing = [
             stored
             for table_id in list(self._missing)
-            if (stored := self._find_table(table_id)) is not None
-            and (not stored.readable or _is_indexing(stored))
-            and (table_id in self.followed or stored.is_loaded or stored.policy.is_wanted)
+            if (stored := self._find_table(table_id)) is not None and (not stored.readable or _is_indexing(stored))
         ]
         self._missing = {stored.keys.table.id for stored in missing}
         return missing
@@ -183,11 +161,6 @@ class Warming:
     def _schedule(self) -> None:
         if self._timer is None and not self._is_closed:
             self._timer = asyncio.get_running_loop().call_later(_INTERVAL_S, self.update)
-
-
-def is_large(stored: TableRows) -> bool:
-    """Return True for a large table that clients can search, unlike the copy that an ALTER TABLE is filling."""
-    return stored.policy.is_permanent and not stored.keys.table.is_rebuild
 
 
 def _is_indexing(stored: TableRows) -> bool:

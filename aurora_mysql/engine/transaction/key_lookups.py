@@ -25,7 +25,6 @@ from aurora_mysql.engine.rows.duckdb_values import fetch_all, to_duckdb_param
 from aurora_mysql.engine.rowstore.lookup import MAX_ROWS, IndexColumns, ValueLookup
 from aurora_mysql.engine.rowstore.page_waits import read_cached
 from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_cursor
-from aurora_mysql.engine.transaction.row_reads import prepare_fetch
 from aurora_mysql.engine.transaction.run_reads import fetch_from_runs
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
@@ -120,7 +119,9 @@ async def _find_by_constants(
         except duckdb.Error:
             continue  # the query reports the error, if it needs the value
         if all(_is_exact(value, _get_type(table, name)) for value in values):
-            return KeyLookup(table, index, name, list(set(values)))
+            # The row store finds a decimal key only by a decimal.
+            keys = {Decimal(str(value)) for value in values} if _get_type(table, name) == "DECIMAL" else set(values)
+            return KeyLookup(table, index, name, list(keys))
     return None
 
 
@@ -181,5 +182,11 @@ async def read_snapshot(tx: Transaction, lookup: KeyLookup, snapshot: Snapshot) 
     """Return the rows of a lookup in DuckDB, apart from the snapshot's images."""
     if not lookup.values:
         return ()
-    fetch = await prepare_fetch(tx, lookup.table, lookup.column, lookup.values, snapshot)
+    names = ", ".join(quote(column.name) for column in lookup.table.columns)
+    values, params = _select_values(lookup._replace(joined=None))
+
+    def fetch(cursor: duckdb.DuckDBPyConnection) -> list[Row]:
+        sql = f"SELECT {names} FROM {snapshot.get_source(lookup.table)} WHERE {quote(lookup.column)} IN ({values})"
+        return fetch_all(cursor.execute(sql, params))
+
     return await call_duckdb(tx, snapshot.cursor, fetch)

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 
 import duckdb
 
 from aurora_mysql.catalog.duckdb_schema import key_column_name, quote
-from aurora_mysql.catalog.model import Index, Table
+from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.client_session import note_duckdb_reason
 from aurora_mysql.engine.columnstore.snapshot import Snapshot
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
@@ -76,9 +76,7 @@ async def get_from_duckdb(tx: Transaction, table: Table, normal: Key, view: Stat
     images = snapshot.images(keys)
     if normal in images:
         return images[normal]
-    rows = await call_duckdb(
-        tx, snapshot.cursor, await prepare_key_fetch(tx, table, table.key_columns, normal, snapshot)
-    )
+    rows = await call_duckdb(tx, snapshot.cursor, make_key_fetch(table, table.key_columns, normal, snapshot))
     return _first_row(stored, normal, rows)
 
 
@@ -107,7 +105,7 @@ async def open_table(
     """Return the table in the row store as a plain read sees it, or with `latest` as a write does.
 
     Return None for temporary tables and for a dirty read of a table that others write to. A full scan passes
-    `only_if_small`, because it would gain nothing from loading a large table.
+    `only_if_small`, because it gains nothing from waiting for a large table.
 
     Raises:
         NotLoadedError: if DuckDB serves the table for now.
@@ -149,19 +147,11 @@ async def wait_for_bulk_changes(tx: Transaction, table: Table) -> TableRows:
     return stored
 
 
-def get_prefetched(tx: Transaction, table: Table, index: Index | None) -> Mapping[Key, Row | None]:
-    """Return the rows that `prefetching.py` has fetched by a unique index, unless the table has changed since."""
-    entry = None if index is None or tx.prefetched is None else tx.prefetched.get((table.id, index.name))
-    return entry[1] if entry is not None and entry[0] == tx.engine.row_store.changes.last_lsn(table.id) else {}
-
-
 async def read_latest(tx: Transaction, keys: TableKeys, normal: Key) -> Row | None:
     """Return the newest committed row with a key."""
     table = keys.table
     if table.temporary:
         return tx.ctx.temporary.require_rows(table).rows.get(normal)
-    if normal in (fetched := get_prefetched(tx, table, table.key_index)):
-        return fetched[normal]
     stored = get_stored(tx, table)
     if stored.readable is None:
         await tx.engine.row_store.load(stored, tx.ctx)
@@ -174,7 +164,7 @@ async def read_latest(tx: Transaction, keys: TableKeys, normal: Key) -> Row | No
     recent = (await wait_for_bulk_changes(tx, table)).unapplied.index_rows()
     if normal in recent:
         return recent[normal]
-    stored, rows = await fetch_applied(tx, table, await prepare_key_fetch(tx, table, table.key_columns, normal))
+    stored, rows = await fetch_applied(tx, table, make_key_fetch(table, table.key_columns, normal))
     recent = stored.unapplied.index_rows()
     return recent[normal] if normal in recent else _first_row(stored, normal, rows)
 
@@ -192,20 +182,11 @@ async def fetch_applied(tx: Transaction, table: Table, fetch: Fetch) -> tuple[Ta
                 return stored, rows
 
 
-async def prepare_fetch(
-    tx: Transaction, table: Table, column: str, values: Sequence[object], snapshot: Snapshot | None
-) -> Fetch:
-    """Return a function that fetches the rows with `values` in the physical column of a unique key."""
-    await tx.engine.index_keeper.prepare_lookup(tx.ctx, table, column)
-    return lambda cursor: tx.engine.sorted_keys.fetch(cursor, table, column, values, snapshot)
+def make_key_fetch(table: Table, columns: Sequence[str], normal: Key, snapshot: Snapshot | None = None) -> Fetch:
+    """Return a function that fetches the rows with a normalized value in the whole `columns` of a unique key.
 
-
-async def prepare_key_fetch(
-    tx: Transaction, table: Table, columns: Sequence[str], normal: Key, snapshot: Snapshot | None = None
-) -> Fetch:
-    """Return a function that fetches the rows with a normalized value in the whole `columns` of a unique key."""
-    if len(columns) == 1:
-        return await prepare_fetch(tx, table, key_column_name(table, columns[0]), normal, snapshot)
+    This may scan DuckDB's table, and is needed only until the row store has loaded that table.
+    """
     names = ", ".join(quote(c.name) for c in table.columns)
     condition = " AND ".join(f"{quote(key_column_name(table, c))} = ${i + 1}" for i, c in enumerate(columns))
 

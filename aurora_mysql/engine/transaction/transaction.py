@@ -51,8 +51,6 @@ class Transaction:
     run_scans = 0
     #: The number of its locks when the transaction last waited to replace them with table locks.
     locks_at_escalation = 0
-    #: Committed rows that were fetched in advance: a table's last LSN and the row of each value, by table and index.
-    prefetched: dict[tuple[int, str], tuple[Lsn, dict[Key, Row | None]]] | None = None
     #: Exists from when a table has many rows until the transaction ends.
     _encoder: CommitEncoder | None = None
 

@@ -18,9 +18,8 @@ from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.engine.transaction.duckdb_calls import with_cursor
 from aurora_mysql.engine.transaction.row_reads import (
     fetch_applied,
-    get_prefetched,
     get_stored,
-    prepare_key_fetch,
+    make_key_fetch,
     read_latest,
     wait_for_bulk_changes,
 )
@@ -86,7 +85,7 @@ async def check_counters(tx: Transaction, table: Table) -> None:
 async def find_highest_stored(tx: Transaction, table: Table, name: str, limit: int | None) -> float | None:
     """Return a counted column's highest value up to `limit` from its index, or None if DuckDB must scan for it."""
     stored, position = get_stored(tx, table), table.position[name.lower()]
-    if not stored.policy.is_permanent or not await tx.engine.row_store.load(stored, tx.ctx):
+    if not await tx.engine.row_store.load(stored, tx.ctx):
         return None
     if (index := stored.layout.by_values.get((position,))) is None:
         return None
@@ -130,8 +129,6 @@ async def find_duplicated_keys(tx: Transaction, table: Table, *, any_size: bool 
 
 async def _find_committed(tx: Transaction, table: Table, index: Index, value: Key) -> Sequence[Row]:
     """Return the newest committed rows that may have `value` in a unique secondary index."""
-    if value in (fetched := get_prefetched(tx, table, index)):
-        return () if (row := fetched[value]) is None else (row,)
     stored, columns = get_stored(tx, table), IndexColumns.of_unique(table, index)
     by_values = None if columns is None else stored.layout.by_values.get(columns.positions)
     number = stored.layout.by_prefixes.get(index.name) if by_values is None else by_values.number
@@ -160,7 +157,7 @@ async def _find_committed(tx: Transaction, table: Table, index: Index, value: Ke
         sql = f"SELECT {names} FROM {table.physical_name} WHERE {' AND '.join(conditions)}"
         return fetch_all(cursor.execute(parse_cached(cursor, sql), [to_duckdb_param(v) for v in value]))
 
-    fetch = find if has_prefix else await prepare_key_fetch(tx, table, index.columns, value)
+    fetch = find if has_prefix else make_key_fetch(table, index.columns, value)
     stored, rows = await fetch_applied(tx, table, fetch)
     if (row := stored.unapplied.find_unique(index.name, value)) is not None:
         return (row,)

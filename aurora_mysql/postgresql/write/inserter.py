@@ -133,7 +133,7 @@ class Inserter(RowInserter):
         if not self._needs_rows:
             await self.insert_rows(rows)
             return
-        await self.prepare(len(rows))
+        await self.prepare()
         for inputs in rows:
             self._is_provisional = self._inserts.has_row_triggers
             (row,) = await self.run("build", [inputs])

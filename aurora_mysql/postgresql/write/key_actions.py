@@ -140,27 +140,27 @@ class KeyRun:
             check_postponed_size(self._session.ctx)
 
     async def _write(self, keys: TableKeys, operation: Operation, inputs: list[Row], tx: Transaction) -> None:
-        await _KeyWriter(self._session, keys, tx).run(operation, inputs)
+        await _KeyWriter(self._session, keys, operation, tx).run(operation, inputs)
 
 
 class _KeyWriter(RowWriter):
     """Reports a violation at once unless its key is deferred, and queues the children that it changes."""
 
-    def __init__(self, session: Session, keys: TableKeys, tx: Transaction) -> None:
+    def __init__(self, session: Session, keys: TableKeys, operation: Operation, tx: Transaction) -> None:
         super().__init__(keys.plan, session.ctx, tx)
-        self._session, self._keys = session, keys
+        self._session, self._keys, self._operation = session, keys, operation
 
     def _postpones_keys(self) -> bool:
         return False
 
     async def _on_postpone_orphan(self, writer: TableWriter, number: int, row: Row) -> None:
         await super()._on_postpone_orphan(writer, number, row)
-        if self._running[0] == "require_parents":
+        if self._operation == "require_parents":
             await self._check_last()
 
     async def _on_postpone_referenced(self, parent: TableWriter, number: int, row: Row) -> None:
         await super()._on_postpone_referenced(parent, number, row)
-        if self._running[0] == "apply_key":
+        if self._operation == "apply_key":
             await self._check_last()
 
     async def _check_last(self) -> None:

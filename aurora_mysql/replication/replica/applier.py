@@ -14,12 +14,11 @@ from typing import Literal
 from aurora_mysql.binlog.events import Query, XaId
 from aurora_mysql.binlog.source_rules import RowsMode, decode_removal_rules, decode_rules
 from aurora_mysql.binlog.wire import BinlogError
-from aurora_mysql.catalog.model import Index, Table
+from aurora_mysql.catalog.model import Table
 from aurora_mysql.catalog.name_case import fold_name
-from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.large_writes import escalate_locks
-from aurora_mysql.engine.transaction.prefetching import prefetch, should_prefetch
+from aurora_mysql.engine.transaction.table_loads import require_in_row_store
 from aurora_mysql.engine.transaction.transaction import Mark, Transaction
 from aurora_mysql.engine.xa.branch import Xid
 from aurora_mysql.engine.xa.registry import XA_TABLES
@@ -123,7 +122,7 @@ class Applier:
             parts[0].steps.clear()
         tx = self._tx = self._tx or self._engine.begin(self._ctx, isolation="READ-COMMITTED")
         self._ctx.origin_server_id = parts[0].server_id
-        await self._prefetch(tx, parts)
+        await self._prepare_tables(tx, parts)
         for number, part in enumerate(parts):
             self.current, start = part, tx.statement_mark()
             self._savepoints.setdefault(b"", start)
@@ -146,19 +145,14 @@ class Applier:
     async def _save(self, position: Position, tx: Transaction | None = None) -> None:
         await self._store.save(self._ctx, replace(self._store.state, position=position), tx)
 
-    async def _prefetch(self, tx: Transaction, parts: Sequence[Part]) -> None:
+    async def _prepare_tables(self, tx: Transaction, parts: Sequence[Part]) -> None:
         by_table: dict[TableName, list[Images]] = {}
         for step in (step for part in parts for step in part.steps if isinstance(step, RowChanges)):
             by_table.setdefault(step.table, []).extend(step.images)
-        lookups: dict[tuple[int, str], tuple[Table, Index, list[Key]]] = {}
         for name, changes in by_table.items():
             await self._tables[name].prepare(tx, changes)
             await escalate_locks(tx, self._tables[name].table)
-            for table, index, values in self._tables[name].list_lookups(changes):
-                if await should_prefetch(tx, table, index):
-                    lookups.setdefault((table.id, index.name), (table, index, []))[2].extend(values)
-        for lookup in lookups.values():
-            await prefetch(tx, *lookup)
+            await require_in_row_store(tx, self._tables[name].table)  # DuckDB would scan the table for each row
 
     async def _apply_part(self, tx: Transaction, part: Part) -> None:
         for step in part.steps:

@@ -8,8 +8,8 @@ from collections.abc import Iterable
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.keys import Key, make_picker
 from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.candidate_rows import fetch_candidates
 from aurora_mysql.engine.transaction.locking import get_for_update, get_last_lsn, lock_keys
-from aurora_mysql.engine.transaction.prefetching import fetch_candidates
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.xa.registry import XaRegistry
 from aurora_mysql.redo.record import Row

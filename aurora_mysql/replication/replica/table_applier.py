@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 
 from aurora_mysql.binlog.json_patch import JsonPatch
 from aurora_mysql.binlog.row_reader import MISSING
 from aurora_mysql.binlog.source_rules import fingerprint_postgresql_rules
-from aurora_mysql.catalog.model import Index, Table
+from aurora_mysql.catalog.model import Table
 from aurora_mysql.catalog.values.converters import converter
 from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZeroDate
-from aurora_mysql.engine.keys import Key, make_normalizer, make_picker
 from aurora_mysql.engine.rows.irregular_values import Irregular
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.locking import get_for_update
@@ -30,8 +29,6 @@ from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter
 
 #: The searches of a transaction, by table id and the positions that they compare.
 Searches = dict[tuple[int, tuple[int, ...], bool], RowSearch]
-#: A unique index, and the values that will be looked up in it.
-Lookups = tuple[Table, Index, Iterable[Key]]
 
 
 class TableApplier:
@@ -98,28 +95,6 @@ class TableApplier:
                 f"columns or child rows of table '{self.table.database}.{self.table.name}'"
             )
             raise MySQLError(ER.SERVER_REPLICA_CONVERSION_FAILED, "HY000", message)
-
-    def list_lookups(self, changes: Sequence[Images]) -> Iterable[Lookups]:
-        """Yield the lookups that `changes` will need in this table and its parents."""
-        table = self.table
-        for index in self._writer.unique:
-            yield table, index, self._list_values(changes, index.columns, table, index)
-        for key in table.foreign_keys:
-            parent = self._engine.catalog.table(key.ref_database, key.ref_table)
-            if parent is not None and parent.key_index is not None and parent.key_columns == key.ref_columns:
-                yield parent, parent.key_index, self._list_values(changes, key.columns, parent, parent.key_index)
-
-    def _list_values(
-        self, changes: Sequence[Images], names: Sequence[str], table: Table, index: Index
-    ) -> Iterable[Key]:
-        pick = make_picker([self.table.position[name.lower()] for name in names])
-        distinct = {pick(image) for images in changes for image in images if image is not None}
-        normalize = make_normalizer(table, index.columns)
-        yield from (
-            normalize(index.truncate_to_prefixes(values))
-            for values in distinct
-            if MISSING not in values and None not in values
-        )
 
     async def prepare(self, tx: Transaction, changes: Sequence[Images]) -> None:
         """Do the work that all of `changes` share."""

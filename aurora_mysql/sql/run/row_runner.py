@@ -320,8 +320,6 @@ async def open_for_program(
         others = [await open_for_program(tx, TableUse(one, True), latest=latest) for one in use.scanned_instead]
         use = replace(use, is_scanned=not all(others))
     is_scanned = use.is_scanned and not may_scan
-    if use.has_terms and not use.is_scanned and (stored := tx.engine.row_store.table(use.table.id)) is not None:
-        stored.policy.want()  # a few scans cost as much as the load
     try:
         opened = await open_table(tx, use.table, latest=latest, only_if_small=use.is_scanned, view=view)
     except NotLoadedError:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Sequence
 from contextlib import ExitStack
 
@@ -10,19 +9,11 @@ from aurora_mysql.errors import DamagedFileError
 from aurora_mysql.storage.cache.block_file import BlockFile
 from aurora_mysql.storage.cache.frozen_file import FrozenFile
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
-from aurora_mysql.storage.chunks.index import IndexedNames, get_index, iter_changed, list_unknown
-
-_BATCH_CHUNKS = 256
-#: File locks are not fair, so a process that waits for the exclusive lock needs a pause between two batches.
-_BATCH_PAUSE_S = 0.02
+from aurora_mysql.storage.chunks.index import get_index, iter_changed, list_unknown
 
 
-def upload_checkpoint(
-    file: BlockFile, frozen: FrozenFile, store: CheckpointStore, pins: ExitStack, *, in_batches: bool = False
-) -> Sequence[str]:
+def upload_checkpoint(file: BlockFile, frozen: FrozenFile, store: CheckpointStore, pins: ExitStack) -> Sequence[str]:
     """Store what `store` lacks of the frozen state, and thaw it. Return its chunks, whose pin is added to `pins`.
-
-    With `in_batches`, other checkpoints can be published meanwhile, and more blocks are copied aside.
 
     Raises:
         DamagedFileError: a block is not what was written. OSError, StorageError: the disk or the store fails.
@@ -30,8 +21,6 @@ def upload_checkpoint(
     try:
         if store.location.is_bucket:
             store.location.bucket.check_owner(store.cluster_id)
-        if in_batches and not file.is_pinned:  # a pinned file's chunks are mostly stored
-            _put_in_batches(frozen, store, pins)
         # Storing much takes long, so a shared lock lets backtracks and clones pin checkpoints meanwhile.
         with store.lock("beside_others") as check, ExitStack() as own_pin:
             has_loss = store.loss_marker.is_set()
@@ -106,19 +95,3 @@ def _put_chunks(frozen: FrozenFile, store: CheckpointStore, trusted: Sequence[st
     frozen.select(positions)
     stored = dict(zip(positions, store.chunks.put_all(map(frozen.read_chunk, positions)), strict=True))
     return store.name_lists.put(frozen.names, stored, frozen.chunk_count, trusted)
-
-
-def _put_in_batches(frozen: FrozenFile, store: CheckpointStore, pins: ExitStack) -> None:
-    """Store the frozen state's chunks ahead of :func:`_put_chunks`, which repeats any that are collected meanwhile."""
-    positions, pin = _list_unstored(frozen, store, ()), pins.enter_context(ExitStack())
-    stored: Sequence[str] = ()
-    for start in range(0, len(positions), _BATCH_CHUNKS):
-        batch = positions[start : start + _BATCH_CHUNKS]
-        with store.lock("beside_others"), pin.pop_all():
-            added = dict(enumerate(store.chunks.put_all(map(frozen.read_chunk, batch)), start))
-            stored = store.name_lists.put(stored, added, start + len(batch), stored)
-            pin.enter_context(store.pin_chunks(stored))
-        time.sleep(_BATCH_PAUSE_S)
-    changes = dict(zip(positions, stored, strict=True))
-    frozen.names = IndexedNames.build(frozen.names, changes, frozen.chunk_count, store.chunks.read_index)
-    frozen.dirty.clear()

@@ -48,7 +48,7 @@ from aurora_mysql.storage.chunks.reencoding import reencode
 from aurora_mysql.storage.chunks.store import ChunkStore
 from aurora_mysql.storage.remote.gc_lock import DistributedGcLock
 from aurora_mysql.storage.remote.locator import get_locator
-from aurora_mysql.util.formats import ClusterFormats, Format, Formats
+from aurora_mysql.util.formats import ClusterFormats, Formats
 from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 __all__ = ["CHUNKS_ONLY_LSN", "MIN_CHECKPOINTS", "OTHER_HISTORY", "Checkpoint", "CheckpointStore"]
@@ -56,6 +56,8 @@ log = logging.getLogger(__name__)
 
 #: The LSN of a pin that retains no redo.
 CHUNKS_ONLY_LSN = Lsn(1 << 62)
+#: A pin with this LSN retains no redo either, but a move to a bucket waits for it, as for any pinned checkpoint.
+_NO_REDO_LSN = Lsn(CHUNKS_ONLY_LSN - 1)
 OTHER_HISTORY = "the bucket has commits that this data directory lacks (see `aurora-mysql help bucket reclaim`)"
 _NAME = re.compile(r"[A-Za-z][A-Za-z0-9_.-]{0,62}")
 
@@ -123,7 +125,7 @@ class CheckpointStore:
             self.check_history()
             self.set_aside_foreign()
             # An instance that has dropped a columnar copy could get that table only from runs.
-            if not checkpoint.has_only_runs and Format.RUN_CHECKPOINTS.is_known and self.has_run_checkpoint():
+            if not checkpoint.has_only_runs and self.has_run_checkpoint():
                 raise StorageError("the cluster's checkpoints have become runs meanwhile")
             self.manifests.write_new(CHECKPOINTS, to_manifest_name(checkpoint.lsn), checkpoint, check)
             self.collector.collect(check, *self._apply_retention(time.time_ns() // 1000), may_defer=True)
@@ -135,39 +137,11 @@ class CheckpointStore:
         """Record that the published and pinned `checkpoint` was read in full. Raises StorageError."""
         with self.lock("alone"):
             self._check_pinned(checkpoint)
-            # Its runs may have been replaced during the proof.
-            same = (one for one in self._read_checkpoints() if one.lsn == checkpoint.lsn)
-            current = next((one for one in same if one.chunks == checkpoint.chunks), checkpoint)
-            self.manifests.write(CHECKPOINTS, to_manifest_name(current.lsn), dataclasses.replace(current, proved=True))
-
-    def replace_runs(self, lsn: Lsn, runs: SharedRuns) -> None:
-        """Give the checkpoint at `lsn` other stored and pinned runs of the same rows. Raises StorageError."""
-        with self.lock("publishing"), self.lock("alone") as check:
-            self.check_history()
-            checkpoints = self._read_checkpoints()
-            if (old := next((one for one in checkpoints if one.base_lsn == one.lsn == lsn), None)) is None:
-                raise StorageError("it has expired")
-            self.check_own(old)
-            assert not old.has_only_runs, "a crash during the replacement could lose both versions"
-            # The latest time counts if a store misses this write, or has got an earlier one that failed.
-            created_us = max(old.created_us + 1, time.time_ns() // 1000)
-            formats = old.formats | self.formats.read().active
-            new = dataclasses.replace(old, runs=runs, formats=formats, created_us=created_us)
-            self._check_pinned_runs(new, self.list_pins())
-            check()
-            try:
-                self.manifests.write(CHECKPOINTS, to_manifest_name(lsn), new)
-            except StorageError:
-                self.loss_marker.set()  # one store may have the manifest, whose runs are then collected
-                raise
-            retained = [new if one is old else one for one in checkpoints]
-            self.collector.collect(check, retained, [old], may_defer=True)
-
-    def list_newest_run_chunks(self) -> tuple[str, ...]:
-        """Return the chunks of the newest verified checkpoint's runs. Raises StorageError without a quorum."""
-        # One zone may have missed a replacement of the runs, and name chunks that are deleted.
-        newest = [one for one in self._select_own(self._read_checkpoints()) if one.is_verified][:1]
-        return next((one.run_chunks for one in self.select_complete(newest)), ())
+            # If it has expired during the proof, only an earlier checkpoint can have kept its redo.
+            if not any(one.lsn <= checkpoint.lsn for one in self._read_checkpoints()):
+                return
+            proved = dataclasses.replace(checkpoint, proved=True)
+            self.manifests.write(CHECKPOINTS, to_manifest_name(checkpoint.lsn), proved)
 
     def withdraw_unproved(self) -> int:
         """Drop the checkpoints after the newest proved one, which may share a damaged block. Return their number."""
@@ -511,16 +485,19 @@ class CheckpointStore:
     # -- pins ---------------------------------------------------------------------------------------------------
 
     @contextmanager
-    def pin(self, choose: Callable[[Sequence[Checkpoint]], Checkpoint]) -> Iterator[Checkpoint]:
+    def pin(
+        self, choose: Callable[[Sequence[Checkpoint]], Checkpoint], *, keeps_redo: bool = True
+    ) -> Iterator[Checkpoint]:
         """Pin the checkpoint that `choose` picks from all checkpoints (newest first).
 
-        Its chunks and the redo after it are retained until the context exits or this process dies.
+        Its chunks are retained until the context exits or this process dies, and with `keeps_redo` the later redo too.
         """
         gc_lock = self._gc_lock()
         with ExitStack() as pin:
             with self.lock("beside_others"):
                 checkpoint = choose(self.all())
-                pin.enter_context(gc_lock.pin(checkpoint))
+                without_redo = dataclasses.replace(checkpoint, lsn=_NO_REDO_LSN, base_lsn=_NO_REDO_LSN)
+                pin.enter_context(gc_lock.pin(checkpoint if keeps_redo else without_redo))
             yield checkpoint
 
     def pin_chunks(self, names: Sequence[str]) -> AbstractContextManager[None]:
@@ -552,13 +529,10 @@ class CheckpointStore:
     def _check_pinned(self, checkpoint: Checkpoint) -> None:
         """Raise StorageError if the pin has ended with its connections, because the chunks may then be collected."""
         pins = self.list_pins()
-        self._check_pinned_runs(checkpoint, pins)
-        if not any(pin.chunks == checkpoint.chunks for pin in pins):
-            raise StorageError(f"the pin of the checkpoint at LSN {checkpoint.lsn} was lost during its verification")
-
-    def _check_pinned_runs(self, checkpoint: Checkpoint, pins: Sequence[Checkpoint]) -> None:
         if checkpoint.runs is not None and not any(pin.run_chunks == checkpoint.run_chunks for pin in pins):
             raise StorageError(f"the pin of the runs at LSN {checkpoint.lsn} was lost")
+        if not any(pin.chunks == checkpoint.chunks for pin in pins):
+            raise StorageError(f"the pin of the checkpoint at LSN {checkpoint.lsn} was lost during its verification")
 
     def _read_checkpoints(self) -> list[Checkpoint]:
         return list(self.manifests.read_all(CHECKPOINTS, self.cluster_id, require_quorum=True).values())

@@ -106,7 +106,7 @@ class LocalBlobStore:
 
     @staticmethod
     def measure_shortage(stores: Iterable[BlobStore], size_bytes: int) -> int:
-        """Return how much a disk lacks for optional runs of this size in each local store. Raises OSError."""
+        """Return how much a disk lacks for runs of this size, and its reserve, in each local store. Raises OSError."""
         roots = [one._root for one in stores if isinstance(one, LocalBlobStore) and path_checks.exists(one._root)]
         devices, shortages = [root.stat().st_dev for root in roots], [0]
         for root, device in zip(roots, devices, strict=True):

@@ -69,7 +69,7 @@ class Clients:
         jobs += [("audit_reader", "reader", partial(self._audit, is_current=False))] * 3
         jobs += [("audit_writer", "cluster", partial(self._audit, is_current=True))] * 2
         jobs.append(("schema", "cluster", self._change_schema))
-        if self._testbed.has_run_checkpoints:
+        if self._testbed.compares_forms:
             jobs += [("compare", endpoint, self._compare_forms) for endpoint in ("cluster", "reader", "reader")]
         hosts = self._testbed.hosts
         with self._testbed.connect() as session:

@@ -43,7 +43,7 @@ class Events:
         }
         if history.has_items:
             self.kinds["merger killed"] = lambda *_: self._kill_merger()
-        if testbed.has_run_checkpoints:
+        if testbed.compares_forms:
             self.kinds["row store lost"] = partial(self._lose_files, "row-store*")
             self.kinds["DuckDB file lost"] = partial(self._lose_files, "*.duckdb*")
         if testbed.bucket is not None:

@@ -13,12 +13,11 @@ from contextlib import ExitStack, closing
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
-from unittest.mock import patch
 
 import pymysql
 from pymysql.constants import ER
 
-from aurora_mysql.util.formats import PREVIEW_VARIABLE, READABLE_FORMATS, Format
+from aurora_mysql.util.formats import READABLE_FORMATS
 from replicas.checkpointer import IN_PROGRESS_MARKER
 from tests.support.cluster import PASSWORD, ROOT, create_encryption_config, wait_for
 from tests.support.installation import install
@@ -67,13 +66,11 @@ class Testbed:
         has_own_disks: bool = True,
         has_bucket: bool = False,
         has_small_cache: bool = False,
-        has_run_checkpoints: bool = False,
+        compares_forms: bool = False,
     ) -> None:
         self.directory = directory
         self.timeout_s = timeout_s
-        self.has_run_checkpoints = has_run_checkpoints
-        if has_run_checkpoints:
-            stack.enter_context(patch.dict(os.environ, {PREVIEW_VARIABLE: Format.RUN_CHECKPOINTS.value}))
+        self.compares_forms = compares_forms
         #: The further errors that the current fault may cause, until all clients work again.
         self.fault_errors: set[int] = set()
         self.working_tree = _copy_working_tree(directory / "working-tree")
@@ -161,10 +158,9 @@ class Testbed:
         return next(((host, path.parent.name) for host, path in markers), None)
 
     def check_upgraded(self) -> None:
-        names = READABLE_FORMATS | ({Format.RUN_CHECKPOINTS.value} if self.has_run_checkpoints else set())
-
         def is_active(host: Host) -> bool:
-            return names == set(json.loads((host.data_dir / "cluster.json").read_text()).get("active_formats", ()))
+            state = json.loads((host.data_dir / "cluster.json").read_text())
+            return set(state.get("active_formats", ())) == READABLE_FORMATS
 
         wait_for(lambda: all(map(is_active, self.hosts)), self.timeout_s, "new formats")
 

@@ -15,7 +15,6 @@ FORK_SERVER_MODULE = "aurora_mysql.cluster.fork_server"
 MODULES = (
     FORK_SERVER_MODULE,
     *PARENT_MODULES,
-    "aurora_mysql.cluster.instance.continuation_main",
     "aurora_mysql.cluster.supervisor.bucket_check_main",
     "aurora_mysql.backup.materialise",
     "aurora_mysql.backup.parquet.main",

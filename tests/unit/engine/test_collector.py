@@ -179,6 +179,7 @@ def test_records_wait_behind_one_that_needs_python_but_not_for_its_backlog(tmp_p
 
 def test_a_full_queue_and_a_pause_leave_records_to_the_event_loop(tmp_path):
     async def work(w):
+        w.engine.row_store.table(ITEMS.id).suspend("only DuckDB takes such large commits from the core")
         source = Source(w.engine)
         assert [source.commit(range(10_000)) for _ in range(6)] == [True] * 5 + [False]
         await until(lambda: w.engine.collector.lsn == source.lsn)

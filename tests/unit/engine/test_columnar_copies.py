@@ -42,7 +42,7 @@ def test_the_copies_that_were_scanned_longest_ago_give_up_their_space():
     assert choose_dropped(copies, 4000, 2000, 200 + HOUR_S) == ["never", "old"]
 
 
-def test_a_written_table_loses_its_copy_and_a_scan_brings_it_back(tmp_path, run_checkpoints, monkeypatch):
+def test_a_written_table_loses_its_copy_and_a_scan_brings_it_back(tmp_path, monkeypatch):
     monkeypatch.setattr(copy_policy, "MANY_CHANGED_ROWS", 50)
     monkeypatch.setattr(CopyUse, "is_unused", lambda use, *_: use.changed_rows >= 50)
 
@@ -72,7 +72,7 @@ def test_a_written_table_loses_its_copy_and_a_scan_brings_it_back(tmp_path, run_
         scans = writer.engine.run_scans.count
         assert await writer.scan(SUM) == [(300, 600)] and writer.engine.run_scans.count == scans
 
-    with_run_world(tmp_path, run_checkpoints, work)
+    with_run_world(tmp_path, work)
 
 
 @pytest.mark.parametrize(
@@ -84,7 +84,7 @@ def test_patterns_of_pinned_tables(patterns, expected):
     assert [name for name in names if copy_policy.is_pinned(name, patterns)] == expected.split()
 
 
-def test_a_pinned_table_has_its_copy_unless_it_alone_lacks_room(tmp_path, run_checkpoints, monkeypatch):
+def test_a_pinned_table_has_its_copy_unless_it_alone_lacks_room(tmp_path, monkeypatch):
     async def work(world):
         writer = await world.add_writer()
         keeper, sizes = writer.engine.copy_keeper, writer.engine.copy_keeper._applier.widths
@@ -109,10 +109,10 @@ def test_a_pinned_table_has_its_copy_unless_it_alone_lacks_room(tmp_path, run_ch
         monkeypatch.setattr(type(sizes), "estimate_bytes", lambda _, name, rows: 1000 if rows > 1 else 100)
         assert await list_copies(900) == ["u"]
 
-    with_run_world(tmp_path, run_checkpoints, work)
+    with_run_world(tmp_path, work)
 
 
-def test_a_copy_stays_for_its_readers_and_a_new_one_serves_no_older_view(tmp_path, run_checkpoints):
+def test_a_copy_stays_for_its_readers_and_a_new_one_serves_no_older_view(tmp_path):
     async def work(world):
         writer = await world.add_writer()
         await writer.run("UPDATE t SET k = 1", "CREATE TABLE u (a INT)")
@@ -130,10 +130,10 @@ def test_a_copy_stays_for_its_readers_and_a_new_one_serves_no_older_view(tmp_pat
         await writer.build_copy()
         assert await second.fetch(SUM) == [(300, 600)] and await first.fetch(SUM) == [(300, 900)]
 
-    with_run_world(tmp_path, run_checkpoints, work)
+    with_run_world(tmp_path, work)
 
 
-def test_an_old_view_survives_an_instant_alter_but_not_a_rebuild(tmp_path, run_checkpoints):
+def test_an_old_view_survives_an_instant_alter_but_not_a_rebuild(tmp_path):
     async def work(world):
         writer = await world.add_writer()
         await writer.run("UPDATE t SET k = 1")
@@ -154,11 +154,11 @@ def test_an_old_view_survives_an_instant_alter_but_not_a_rebuild(tmp_path, run_c
             await second.fetch(SUM)
         assert caught.value.errno == ER.TABLE_DEF_CHANGED
 
-    with_run_world(tmp_path, run_checkpoints, work)
+    with_run_world(tmp_path, work)
 
 
 @pytest.mark.parametrize("is_altered", [False, True])
-def test_a_crash_or_a_schema_change_during_a_build_leaves_no_copy(tmp_path, run_checkpoints, monkeypatch, is_altered):
+def test_a_crash_or_a_schema_change_during_a_build_leaves_no_copy(tmp_path, monkeypatch, is_altered):
     async def work(world):
         writer = await world.add_writer()
         await writer.drop_copy()
@@ -186,10 +186,10 @@ def test_a_crash_or_a_schema_change_during_a_build_leaves_no_copy(tmp_path, run_
         assert writer.has_copy() and await writer.scan(SUM) == [(300, 300)]
 
     monkeypatch.setattr(copy_keeper, "_STEP_BYTES", 1)
-    with_run_world(tmp_path, run_checkpoints, work)
+    with_run_world(tmp_path, work)
 
 
-def test_a_comparison_gives_way_to_a_schema_change(tmp_path, run_checkpoints, monkeypatch):
+def test_a_comparison_gives_way_to_a_schema_change(tmp_path, monkeypatch):
     endless = "SELECT count(*) FROM {0}, range(10000000000000) r WHERE hash(id + r.range) = 1".format
     monkeypatch.setattr(copy_keeper, "_write_checksum_query", lambda table: endless(table.physical_name))
 
@@ -200,10 +200,10 @@ def test_a_comparison_gives_way_to_a_schema_change(tmp_path, run_checkpoints, mo
         await writer.run("ALTER TABLE t ADD c INT")
         assert not await dropping and writer.has_copy()
 
-    with_run_world(tmp_path, run_checkpoints, work)
+    with_run_world(tmp_path, work)
 
 
-def test_an_instant_alter_reads_few_rows_of_a_table_without_a_copy(tmp_path, run_checkpoints):
+def test_an_instant_alter_reads_few_rows_of_a_table_without_a_copy(tmp_path):
     async def work(world):
         writer = await world.add_writer()
         await writer.run("CREATE TABLE big (id INT AUTO_INCREMENT PRIMARY KEY, s CHAR(200))")
@@ -215,4 +215,4 @@ def test_an_instant_alter_reads_few_rows_of_a_table_without_a_copy(tmp_path, run
         assert writer.engine.run_scans.rows - rows < 90_000
         assert await writer.fetch("SELECT MAX(id) FROM big") == [(90_000,)]
 
-    with_run_world(tmp_path, run_checkpoints, work)
+    with_run_world(tmp_path, work)

@@ -5,18 +5,11 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 import hashlib
-import threading
-from contextlib import closing
 from pathlib import Path
-from unittest.mock import Mock
 
 import pytest
 
-from aurora_mysql.backup.materialise import RestoredFile
-from aurora_mysql.engine.columnstore.applier import Applier
-from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.errors import DamagedFileError, StorageError
-from aurora_mysql.storage.cache import upload
 from aurora_mysql.storage.cache.block_file import BlockFile
 from aurora_mysql.storage.cache.geometry import BLOCK_BYTES, HEADER_BYTES
 from aurora_mysql.storage.checkpoints.name_lists import NameLists
@@ -26,7 +19,7 @@ from replicas import checkpointer as checkpointer_module
 from replicas.checkpointer import Checkpointer
 from replicas.proof import has_valid_checksum, verify_checkpoint
 from tests.support.checkpoints import publish_file
-from tests.support.redo_cluster import CLUSTER_ID, TABLE, Node, new_volume, run
+from tests.support.redo_cluster import CLUSTER_ID, Node, new_volume, run
 
 #: The column statistics in the metadata have only the beginning of a value.
 MARK = "a value whose end is going to be damaged"
@@ -108,56 +101,24 @@ def test_background_proof_replaces_the_last_one_or_withdraws_checkpoints(tmp_pat
     run(work)
 
 
-def test_checkpoints_continue_while_another_instance_stores_its_file(tmp_path, monkeypatch) -> None:
-    async def work() -> None:
-        writer, store, _ = await start_writer(tmp_path, monkeypatch)
-        await writer.crash()
-        successor = await Node(tmp_path, "instance-2").open()
-        await successor.promote()
-        checkpointer, may_go_on = Checkpointer(successor.engine, store), threading.Event()
-        monkeypatch.setattr(checkpointer_module, "_TAKEOVER_WAIT_S", 0)
-        monkeypatch.setattr(checkpointer_module, "is_mostly_new", lambda *_: False)
-        monkeypatch.setattr(checkpointer_module, "is_proof_due", lambda *_: False)
-        monkeypatch.setattr(upload, "_BATCH_CHUNKS", 1)
-        monkeypatch.setattr(upload, "time", Mock(sleep=lambda _: may_go_on.wait(120)))
-
-        async def add_row(number: int) -> None:
-            lsn = await successor.insert(number)
-            await checkpointer.take()
-            assert (store.all()[0].lsn, store.all()[0].checked, checkpointer.rank) == (lsn, True, 2 + lsn)
-            store.write_file(store.all()[0], tmp_path / "restored")
-            with closing(ColumnStore(tmp_path / "restored", threads=1, memory_limit_bytes=1 << 28, bootstrap=())) as it:
-                Applier(it).checkpoint()  # merges the stored delta
-            with closing(RestoredFile(tmp_path / "restored")) as restored:
-                assert restored.count_rows(TABLE) == 130_000 + number
-
-        try:
-            await add_row(1)
-            await add_row(2)
-            assert not checkpointer.takeover.done()
-        finally:
-            may_go_on.set()
-        await checkpointer.takeover
-        await add_row(3)
-        assert checkpointer.takeover is None and successor.engine.column_store.file.base_lsn == store.newest_lsn()
-        assert not (successor.engine.directory / "continuation").exists()
-        await successor.crash()
-
-    run(work)
-
-
-def test_a_request_that_ends_an_earlier_takeover_publishes_its_own_lsn(tmp_path, monkeypatch) -> None:
+def test_a_background_proof_keeps_its_chunks_but_no_redo(tmp_path, monkeypatch) -> None:
     async def work() -> None:
         writer, store, checkpointer = await start_writer(tmp_path, monkeypatch)
-        is_awaited, finish = asyncio.Event(), checkpointer._finish_takeover
-        checkpointer.takeover = asyncio.create_task(is_awaited.wait())  # it has published, but not ended
-        monkeypatch.setattr(checkpointer, "_finish_takeover", lambda: is_awaited.set() or finish())
-        monkeypatch.setattr(checkpointer_module, "is_proof_due", lambda *_: False)
-        lsn = await writer.insert(1)
-        await checkpointer.take()
-        checkpointer.stop()
+        monkeypatch.setattr(checkpointer_module, "is_mostly_new", lambda *_: False)
+        monkeypatch.setattr(checkpointer_module, "is_proof_due", lambda *_: True)
+        is_proving, may_end = asyncio.Event(), asyncio.Event()
+        monkeypatch.setattr(checkpointer, "_prove", lambda _: is_proving.set() or may_end.wait())
+        lsns = []
+        for number in range(3):
+            lsns.append(await writer.insert(number))
+            await checkpointer.take()
+            await is_proving.wait()
+        assert store.fallback_lsn() == lsns[1]
+        may_end.set()
+        await checkpointer.proof
+        proved = store.find_newest(lambda one: one.proved)
+        assert proved.lsn == lsns[0] and store.chunks.list_stored().issuperset(proved.chunks)
         await writer.crash()
-        assert store.newest_lsn() == lsn
 
     run(work)
 

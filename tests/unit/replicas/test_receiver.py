@@ -64,7 +64,7 @@ def test_commits_and_schema_changes_arrive(tmp_path: Path) -> None:
 def test_the_core_installs_commits_without_the_event_loop_until_the_receiver_stops(tmp_path: Path) -> None:
     async def work() -> None:
         writer, reader = await start_writer_and_reader(tmp_path)
-        await until(lambda: reader.receiver.knows_stored_tables)
+        await until(lambda: reader.engine.row_store.table(1).readable)
         first_lsn = reader.engine.visible_lsn + 1
         for number in range(3000):
             commit = Commit(commit_time_us=time.time_ns() // 1000, changes=[TableChange(1, [(number + 2, "x")])])

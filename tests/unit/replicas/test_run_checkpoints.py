@@ -26,8 +26,7 @@ from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from aurora_mysql.storage.chunks.blob_store import LocalBlobStore
 from aurora_mysql.storage.chunks.reencoding import reencode
 from aurora_mysql.storage.chunks.store import ChunkStore, to_object_key
-from aurora_mysql.util.formats import Format
-from replicas import run_publisher
+from aurora_mysql.util.formats import READABLE_FORMATS, Format
 from replicas.bootstrap import FILE_NAME as DUCKDB_FILE
 from replicas.discarded_file import save_file
 from replicas.rebuild import verify_runs
@@ -47,7 +46,7 @@ def delete_chunks(world, names):
             path.unlink()
 
 
-def test_a_new_instance_gets_all_tables_the_catalog_and_the_counters(tmp_path, run_checkpoints):
+def test_a_new_instance_gets_all_tables_the_catalog_and_the_counters(tmp_path):
     async def work(world):
         writer = await world.add_writer()
         await writer.run("CREATE TABLE heap (a INT)", "INSERT INTO heap VALUES (1), (1)", "CREATE TABLE none (a INT)")
@@ -68,12 +67,12 @@ def test_a_new_instance_gets_all_tables_the_catalog_and_the_counters(tmp_path, r
         for path in tmp_path.rglob("*"):
             assert not path.is_file() or b"secret" not in path.read_bytes(), path
 
-    with_run_world(tmp_path, run_checkpoints, work, RootKey.generate())
+    with_run_world(tmp_path, work, RootKey.generate())
 
 
-def test_a_cluster_converts_only_after_both_forms_are_compared(tmp_path, run_checkpoints, caplog):
+def test_a_cluster_converts_only_after_both_forms_are_compared(tmp_path, caplog):
     async def work(world):
-        writer = await world.add("writer", run_checkpoints - {Format.RUN_CHECKPOINTS})
+        writer = await world.add("writer", READABLE_FORMATS - {Format.RUN_CHECKPOINTS})
         await writer.run("CREATE TABLE t (id INT PRIMARY KEY, k INT, s TEXT, KEY (k))", "CREATE TABLE heap (a INT)")
         await writer.insert(0, 300)
         await writer.run("INSERT INTO heap VALUES (1), (2)")
@@ -101,15 +100,15 @@ def test_a_cluster_converts_only_after_both_forms_are_compared(tmp_path, run_che
         with writer.checkpoints.pin(lambda _: old), pytest.raises(StorageError, match="have become runs"):
             writer.checkpoints.publish(replace(old, lsn=newest.lsn + 1))
 
-    with_run_world(tmp_path, run_checkpoints, work)
+    with_run_world(tmp_path, work)
 
 
-def test_only_the_conversion_leaves_the_reserve_of_the_disk_free(tmp_path, run_checkpoints, monkeypatch, caplog):
+def test_only_the_conversion_leaves_the_reserve_of_the_disk_free(tmp_path, monkeypatch, caplog):
     async def work(world):
         writer, usage = await world.add("writer"), shutil.disk_usage(tmp_path)
         await writer.run("CREATE TABLE t (id INT PRIMARY KEY, k INT, s TEXT, KEY (k))")
         await writer.insert(0, 300)
-        await writer.checkpointer._publish(needs_proof=True)
+        await writer.checkpointer._publish_file(needs_proof=True)
 
         async def take_with_free(size_bytes):
             monkeypatch.setattr(shutil, "disk_usage", lambda _: usage._replace(total=10**10, free=size_bytes))
@@ -131,10 +130,10 @@ def test_only_the_conversion_leaves_the_reserve_of_the_disk_free(tmp_path, run_c
         assert all(path.exists() for path in lost)
         assert [row[1] for row in await world.restore()] == [number % 7 + 3 for number in range(600)]
 
-    with_run_world(tmp_path, run_checkpoints, work)
+    with_run_world(tmp_path, work)
 
 
-def test_a_checkpoint_that_lacks_a_table_is_not_published(tmp_path, run_checkpoints, monkeypatch):
+def test_a_checkpoint_that_lacks_a_table_is_not_published(tmp_path, monkeypatch):
     async def work(world):
         writer = await world.add_writer()
         await writer.run("CREATE TABLE u (a INT)")
@@ -147,10 +146,10 @@ def test_a_checkpoint_that_lacks_a_table_is_not_published(tmp_path, run_checkpoi
             await writer.checkpointer.take()
         assert len(writer.checkpoints.all()) == 1
 
-    with_run_world(tmp_path, run_checkpoints, work)
+    with_run_world(tmp_path, work)
 
 
-def test_a_lost_row_store_comes_from_an_older_state_or_gives_an_error(tmp_path, run_checkpoints, monkeypatch):
+def test_a_lost_row_store_comes_from_an_older_state_or_gives_an_error(tmp_path, monkeypatch):
     async def work(world):
         writer = await world.add_writer()
         await writer.drop_copy()
@@ -174,10 +173,10 @@ def test_a_lost_row_store_comes_from_an_older_state_or_gives_an_error(tmp_path, 
                 await writer.fetch(sql)
         assert (writer.path / store_file.DISCARDED_NAME).exists()
 
-    with_run_world(tmp_path, run_checkpoints, work)
+    with_run_world(tmp_path, work)
 
 
-def test_a_snapshot_keeps_its_runs_in_an_export_and_under_another_key(tmp_path, run_checkpoints):
+def test_a_snapshot_keeps_its_runs_in_an_export_and_under_another_key(tmp_path):
     async def work(world):
         writer = await world.add_writer()
         store, checkpoint = writer.checkpoints, writer.checkpoints.all()[0]
@@ -192,11 +191,11 @@ def test_a_snapshot_keeps_its_runs_in_an_export_and_under_another_key(tmp_path, 
         with pytest.raises(DamagedFileError):
             await world.restore(checkpoint=replace(checkpoint, runs=copy.runs))
 
-    with_run_world(tmp_path, run_checkpoints, work)
+    with_run_world(tmp_path, work)
 
 
 @pytest.mark.parametrize("is_saved", [True, False])
-def test_set_aside_files_become_a_snapshot_if_they_have_the_same_commit(tmp_path, run_checkpoints, is_saved):
+def test_set_aside_files_become_a_snapshot_if_they_have_the_same_commit(tmp_path, is_saved):
     async def work(world):
         writer = await world.add_writer()
         await writer.drop_copy()
@@ -216,10 +215,10 @@ def test_set_aside_files_become_a_snapshot_if_they_have_the_same_commit(tmp_path
             assert await world.restore(checkpoint=snapshot, lsn=snapshot.lsn) == ROWS[:10]
         await writer.start()
 
-    with_run_world(tmp_path, run_checkpoints, work, RootKey.generate())
+    with_run_world(tmp_path, work, RootKey.generate())
 
 
-def test_a_name_that_looks_like_a_storage_name_loses_no_table(tmp_path, run_checkpoints):
+def test_a_name_that_looks_like_a_storage_name_loses_no_table(tmp_path):
     async def work(world):
         writer = await world.add_writer(10)
         await writer.run("CREATE TABLE p (id INT PRIMARY KEY, t3 INT)", "INSERT INTO p VALUES (1, 1)")
@@ -227,10 +226,10 @@ def test_a_name_that_looks_like_a_storage_name_loses_no_table(tmp_path, run_chec
         await writer.run("INSERT INTO c VALUES (1)", "ALTER TABLE p RENAME COLUMN id TO pid")
         assert writer.get_table("c").storage_name == "t3" and await world.restore("c") == [(1,)]
 
-    with_run_world(tmp_path, run_checkpoints, work)
+    with_run_world(tmp_path, work)
 
 
-def test_a_schema_change_that_the_runs_cannot_follow_is_not_logged(tmp_path, run_checkpoints):
+def test_a_schema_change_that_the_runs_cannot_follow_is_not_logged(tmp_path):
     async def work(world):
         writer = await world.add_writer(10)
         table, lsn = writer.get_table(), writer.engine.visible_lsn
@@ -239,10 +238,10 @@ def test_a_schema_change_that_the_runs_cannot_follow_is_not_logged(tmp_path, run
             await writer.engine.schema.commit(writer.session.ctx, delta, [sql])
         assert writer.engine.visible_lsn == lsn
 
-    with_run_world(tmp_path, run_checkpoints, work)
+    with_run_world(tmp_path, work)
 
 
-def test_a_checkpoint_during_a_rewrite_of_the_rows_is_complete(tmp_path, run_checkpoints, monkeypatch):
+def test_a_checkpoint_during_a_rewrite_of_the_rows_is_complete(tmp_path, monkeypatch):
     may_copy, copy_rows = threading.Event(), table_copy.copy_rows
 
     def copy_later(*arguments):
@@ -265,10 +264,10 @@ def test_a_checkpoint_during_a_rewrite_of_the_rows_is_complete(tmp_path, run_che
         with pytest.raises(MySQLError, match="Duplicate entry"):
             await writer.run("INSERT INTO u VALUES (2, 2, 'abd')")
 
-    with_run_world(tmp_path, run_checkpoints, work)
+    with_run_world(tmp_path, work)
 
 
-def test_a_clone_keeps_its_origin_until_it_has_the_runs(tmp_path, run_checkpoints, monkeypatch):
+def test_a_clone_keeps_its_origin_until_it_has_the_runs(tmp_path, monkeypatch):
     async def work(world):
         store = (await world.add_writer()).checkpoints
         checkpoint, write = store.all()[0], LocalBlobStore.write
@@ -295,10 +294,10 @@ def test_a_clone_keeps_its_origin_until_it_has_the_runs(tmp_path, run_checkpoint
             OriginCopier(clone).copy()
         assert clone.origin.find_store() is None and await world.restore(store=clone) == ROWS
 
-    with_run_world(tmp_path, run_checkpoints, work)
+    with_run_world(tmp_path, work)
 
 
-def test_a_checkpoint_has_its_own_parts_and_fills_no_disk_for_them(tmp_path, run_checkpoints, monkeypatch):
+def test_a_checkpoint_has_its_own_parts_and_fills_no_disk_for_them(tmp_path, monkeypatch):
     async def work(world):
         writer = await world.add_writer()
         store, parts = writer.checkpoints, writer.checkpoints.all()[0].runs.parts
@@ -308,15 +307,16 @@ def test_a_checkpoint_has_its_own_parts_and_fills_no_disk_for_them(tmp_path, run
         with monkeypatch.context() as patch, pytest.raises(StorageError, match="on the disk, or a bucket"):
             patch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(total=10**10, free=2 * 10**9 + 500_000))
             await writer.checkpointer.take()
+        assert "more free bytes" in writer.checkpointer.describe_problem()
         await writer.checkpointer.take()
+        assert not writer.checkpointer.describe_problem()
         store.origin.end()
         assert await world.restore() == ROWS
 
-    with_run_world(tmp_path, run_checkpoints, work)
+    with_run_world(tmp_path, work)
 
 
-def test_the_next_checkpoint_stores_a_lost_part_again(tmp_path, run_checkpoints, monkeypatch):
-    monkeypatch.setattr(run_publisher, "_MIN_TRUSTED_PARTS", 1)
+def test_the_next_checkpoint_stores_a_lost_part_again(tmp_path, monkeypatch):
 
     async def work(world):
         writer = await world.add_writer()
@@ -327,10 +327,10 @@ def test_the_next_checkpoint_stores_a_lost_part_again(tmp_path, run_checkpoints,
         await writer.checkpointer.take()
         assert await world.restore() == ROWS
 
-    with_run_world(tmp_path, run_checkpoints, work)
+    with_run_world(tmp_path, work)
 
 
-def test_a_full_disk_makes_writes_wait_and_keeps_the_row_store(tmp_path, run_checkpoints, monkeypatch, caplog):
+def test_a_full_disk_makes_writes_wait_and_keeps_the_row_store(tmp_path, monkeypatch, caplog):
     async def work(world):
         writer = await world.add_writer(10)
         await writer.drop_copy()
@@ -345,7 +345,7 @@ def test_a_full_disk_makes_writes_wait_and_keeps_the_row_store(tmp_path, run_che
         assert writer.file.store is store and "writes wait" in caplog.text
         assert await writer.fetch("SELECT COUNT(*) FROM t") == [(3000,)]
 
-    with_run_world(tmp_path, run_checkpoints, work)
+    with_run_world(tmp_path, work)
 
 
 class Model:
@@ -438,7 +438,7 @@ class Model:
 
 
 @pytest.mark.parametrize("seed", mark_variants(range(20), default=[0]))
-def test_rows_survive_schema_changes_restarts_and_the_loss_of_files(tmp_path, run_checkpoints, seed):
+def test_rows_survive_schema_changes_restarts_and_the_loss_of_files(tmp_path, seed):
     async def work(world):
         writer = await world.add("writer")
         await writer.run("CREATE TABLE t (id INT PRIMARY KEY, k INT, s VARCHAR(20), KEY (k))")
@@ -452,4 +452,4 @@ def test_rows_survive_schema_changes_restarts_and_the_loss_of_files(tmp_path, ru
         reader = await world.add("reader")
         assert await reader.scan(ALL_ROWS) == await world.restore() == model.list_rows()
 
-    with_run_world(tmp_path, run_checkpoints, work)
+    with_run_world(tmp_path, work)

@@ -68,7 +68,7 @@ async def fill(world):
     return writer
 
 
-def test_a_recorded_checkpoint_has_todays_rows_and_keys(tmp_path, run_checkpoints):
+def test_a_recorded_checkpoint_has_todays_rows_and_keys(tmp_path):
     async def work(world):
         writer = await fill(world)
         expected = {name: await world.restore(name) for name in ("kinds", "t", "terms")}
@@ -86,7 +86,7 @@ def test_a_recorded_checkpoint_has_todays_rows_and_keys(tmp_path, run_checkpoint
             found = await world.restore(name, store=store, lsn=checkpoint.lsn)
             assert len(found) == 2 and sorted(map(repr, found)) == sorted(map(repr, rows)), name
 
-    with_run_world(tmp_path, run_checkpoints, work, KEY)
+    with_run_world(tmp_path, work, KEY)
 
 
 @pytest.mark.parametrize(
@@ -95,7 +95,7 @@ def test_a_recorded_checkpoint_has_todays_rows_and_keys(tmp_path, run_checkpoint
 )
 @pytest.mark.parametrize("lost_files", [(), (ROW_STORE,)])
 def test_other_keys_are_computed_from_the_rows(
-    tmp_path, run_checkpoints, monkeypatch, caplog, renamed, work_done, lost_files
+    tmp_path, monkeypatch, caplog, renamed, work_done, lost_files
 ):
     name_indexes = StoreLayout.name_indexes
 
@@ -127,10 +127,10 @@ def test_other_keys_are_computed_from_the_rows(
         assert len(await world.restore()) == 3 and "other keys" not in caplog.text
 
     monkeypatch.setattr("replicas.checkpointer.verify_checkpoint", prove_in_process)
-    with_run_world(tmp_path, run_checkpoints, work)
+    with_run_world(tmp_path, work)
 
 
-def test_keys_that_become_equal_lose_no_row(tmp_path, run_checkpoints, monkeypatch):
+def test_keys_that_become_equal_lose_no_row(tmp_path, monkeypatch):
     name_indexes, project_normalized = StoreLayout.name_indexes, layout.project_normalized
 
     async def work(world):
@@ -154,10 +154,10 @@ def test_keys_that_become_equal_lose_no_row(tmp_path, run_checkpoints, monkeypat
         await writer.restart()
         assert len(await writer.fetch("SELECT * FROM t")) == 3
 
-    with_run_world(tmp_path, run_checkpoints, work)
+    with_run_world(tmp_path, work)
 
 
-def test_a_verification_needs_no_checkpoint_and_tells_a_full_disk_from_damage(tmp_path, run_checkpoints, monkeypatch):
+def test_a_verification_needs_no_checkpoint_and_tells_a_full_disk_from_damage(tmp_path, monkeypatch):
     async def work(world):
         writer = await world.add_writer(10)
         await writer.insert(10, 3000)
@@ -176,7 +176,7 @@ def test_a_verification_needs_no_checkpoint_and_tells_a_full_disk_from_damage(tm
         with pytest.raises(StorageError, match="No space left on device"):
             await verify(store.all()[0])
 
-    with_run_world(tmp_path, run_checkpoints, work)
+    with_run_world(tmp_path, work)
 
 
 async def prove_in_process(store, checkpoint, directory, _changed):

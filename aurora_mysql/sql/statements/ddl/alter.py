@@ -230,7 +230,7 @@ class _Alteration:
         run, table, altered = self._run, self._table, self._altered
         if not can_alter_in_place(altered):
             return False
-        # Only a copy gets an index in DuckDB, which writes need if the row store can't hold the table.
+        # A large table's new index is built in the row store, which writes need for their checks.
         if adds_unique_index(altered) and not (is_large and run.engine.row_store.may_hold(table)):
             return False
         return not await self._generates_ids()

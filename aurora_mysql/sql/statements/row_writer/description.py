@@ -20,7 +20,6 @@ from aurora_mysql.core.programs import writes
 from aurora_mysql.engine.auto_increment import max_auto_increment
 from aurora_mysql.engine.keys import Key, make_normalizer
 from aurora_mysql.engine.ordering import MAX_BYTES
-from aurora_mysql.engine.rows.arrow_rows import arrow_type
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.engine.transaction.row_search import RowSearch
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -45,12 +44,10 @@ _LAYOUTS: WeakValueDictionary[Hashable, Layout] = WeakValueDictionary()
 
 @dataclass(frozen=True, slots=True)
 class Lookup:
-    """A search for a row's values at `positions`: the old row if it `finds_children`, or else the new one."""
+    """A search for a row's values at `positions`."""
 
     search: RowSearch
     positions: Sequence[int]
-    is_batchable: bool
-    finds_children: bool = False
 
 
 class TableDescription:
@@ -189,7 +186,7 @@ class Layout:
             return self._describe_unique_elements(index)
         table, is_primary = self._table, index is self._table.key_index
         key = self._describe_key(table, index.columns, None if is_primary else index)
-        own = Lookup(RowSearch.of_unique(table, index), _find_positions(table, index.columns), is_batchable=True)
+        own = Lookup(RowSearch.of_unique(table, index), _find_positions(table, index.columns))
         lookup = self._describe_lookup(own, is_native=key["call"] is None and not is_primary)
         return {"name": None if is_primary else index.name, "key": key, "lookup": lookup, "is_multi_valued": False}
 
@@ -200,7 +197,7 @@ class Layout:
         positions = layout.inversions[number].positions
         index = replace(index, parts=tuple(by_name[table.columns[at].name.lower()] for at in positions))
         searched = 1 if any(part.length for part in index.parts) else len(layout.indexes[number])
-        self.lookups.append(Lookup(RowSearch.of_unique(table, index), positions, is_batchable=False))
+        self.lookups.append(Lookup(RowSearch.of_unique(table, index), positions))
         stored = describe_index(self._code, table, number, positions[:searched], is_sorted=True)
         key = self._describe_key(table, index.columns, index)
         lookup: writes.Lookup = {"index": stored, "call": len(self.lookups) - 1}
@@ -235,21 +232,17 @@ class Layout:
         own, other = (child, parent) if is_parent else (parent, child)
         positions = _find_positions(*own)
         other_positions = _find_positions(*other)
-        is_alike = is_batchable = True
+        is_alike = True
         has_other_types = False
         for own_at, other_at in zip(positions, other_positions, strict=True):
             one = own[0].columns[own_at].type
             two = other[0].columns[other_at].type
             # With foreign_key_checks off, DDL can leave a key whose columns don't match.
-            if one.collation != two.collation:
-                is_alike = is_batchable = False
-            elif one.collation and (has_old_keys(own[0]) or has_old_keys(other[0])):
+            if one.collation != two.collation or (one.collation and (has_old_keys(own[0]) or has_old_keys(other[0]))):
                 is_alike = False
-            if is_wide(one) or is_wide(two) or (one != two and arrow_type(one) != arrow_type(two)):
-                is_batchable = False
             has_other_types |= one != two
         search = RowSearch.of_key(parent[0]) if is_primary else RowSearch.of_link(*other, *parent)
-        lookup = Lookup(search, positions, is_batchable, finds_children=not is_parent)
+        lookup = Lookup(search, positions)
         after_deletion, after_update = [
             self._postpones and (is_parent or one == "NO ACTION") for one in (key.on_delete, key.on_update)
         ]
@@ -294,7 +287,6 @@ def _has_native_keys(table: Table, positions: Sequence[int]) -> bool:
 async def find_by_element(tx: Transaction, table: Table, position: int, values: Row) -> Sequence[Row]:
     """Find the rows with an element in DuckDB, as all searches do until the row store has the table."""
     if (stored := tx.engine.row_store.table(table.id)) is not None:
-        stored.policy.want()
         await tx.engine.row_store.load(stored, tx.ctx)
     names, array = ", ".join(quote(column.name) for column in table.columns), quote(table.columns[position].name)
     sql = f"SELECT {names} FROM {table.physical_name} WHERE json_contains({array}, CAST($1 AS VARCHAR))"

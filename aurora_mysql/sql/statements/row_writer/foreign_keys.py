@@ -38,23 +38,6 @@ def list_children(catalog: Catalog, ctx: SessionContext, table: Table) -> Sequen
     return sorted(children, key=lambda child: f"{child[0].database}/{child[1].name}")
 
 
-def list_unread_columns(catalog: Catalog, written: Table, table: Table) -> set[str]:
-    """Return the columns of `table` that a write to `written` never needs: all but keys, unless it cascades there."""
-    reached, pending = {written.id}, [written]
-    for parent in pending:
-        for child, key in catalog.referencing.get((parent.database, parent.name), ()):
-            if child.id not in reached and {key.on_delete, key.on_update} & {"CASCADE", "SET NULL"}:
-                reached.add(child.id)
-                pending.append(child)
-    if table.id in reached or catalog.table(table.database, table.name) is not table:
-        return set()
-    keys = [table.key_columns, *(key.columns for key in table.foreign_keys)]
-    keys += [key.ref_columns for key in written.foreign_keys]  # CREATE TABLE ... SELECT has not published these yet.
-    keys += [key.ref_columns for _, key in catalog.referencing.get((table.database, table.name), ())]
-    needed = {name.lower() for names in keys for name in names}
-    return {column.name for column in table.columns if column.name.lower() not in needed}
-
-
 def describe_violation(child: Table, fk: ForeignKey, table: Table, row: Row, *, is_orphan: bool) -> PostponedKey:
     """Describe a violation by a `row` of `table`, which is the child if it `is_orphan`, and otherwise the parent."""
     values = tuple(row[table.position[name.lower()]] for name in (fk.columns if is_orphan else fk.ref_columns))

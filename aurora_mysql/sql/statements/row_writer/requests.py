@@ -18,7 +18,6 @@ from aurora_mysql.engine.transaction.large_writes import escalate_locks, spill_r
 from aurora_mysql.engine.transaction.locking import check_writer, wait_for_lock
 from aurora_mysql.engine.transaction.queries import find_by_columns, spool_by_columns
 from aurora_mysql.engine.transaction.read_view import sees_newest
-from aurora_mysql.engine.transaction.row_search import RowSearch
 from aurora_mysql.engine.transaction.table_loads import require_in_row_store
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.unique_values import find_duplicated_keys, find_unique
@@ -37,8 +36,7 @@ from aurora_mysql.sql.routines.triggers import check_not_busy
 from aurora_mysql.sql.statements.row_expressions.execution_programs import ExecutionPrograms
 from aurora_mysql.sql.statements.row_expressions.row_expression import RowExpression, set_last_insert_id
 from aurora_mysql.sql.statements.row_writer import cascaded_rows, foreign_keys
-from aurora_mysql.sql.statements.row_writer.batched_lookups import MIN_ROWS, BatchedLookups, Images, Level
-from aurora_mysql.sql.statements.row_writer.description import Lookup, describe_table, find_by_element
+from aurora_mysql.sql.statements.row_writer.description import describe_table, find_by_element
 from aurora_mysql.sql.statements.row_writer.large_json import is_large_json, parse_json_in_thread
 from aurora_mysql.sql.statements.row_writer.literal_rows import LiteralRows
 from aurora_mysql.sql.statements.row_writer.plan import WritePlan
@@ -58,11 +56,6 @@ MANY_ROWS = 500
 _VALUES_PER_OPERATION = 10_000
 #: An execution keeps the programs of this many values of VALUES.
 _MAX_KEPT_VALUES = 100
-_PREDICTIONS: dict[Operation, Operation] = {
-    "insert": "predict_insert",
-    "insert_values": "predict_insert_values",
-    "update": "predict_update",
-}
 _EPOCH, _MICROSECOND = dt.datetime.fromtimestamp(0, dt.UTC), dt.timedelta(microseconds=1)
 
 
@@ -97,16 +90,11 @@ class RowWriter:
         self._input_count = self._lookup_count = 0
         #: The ids of the tables that the row store can't hold.
         self._unstored: set[int] = set()
-        #: The running operation with all its input, and what its lookups have fetched.
-        self._running: tuple[Operation, Inputs] = "insert", ()
-        self._batches: BatchedLookups | None = None
-        self._wants_children = False
         has_programs = plan.functions or self.writer.triggers
         self._links = (
             StatementLinks(self.writer.services, plan.functions, self.writer.triggers) if has_programs else None
         )
         self._programs: dict[int, ExecutionPrograms | None] = {}
-        self._key_searches: dict[int, RowSearch] = {}
         #: The remaining batches of a row's children, by the depth of the cascade.
         self._children: dict[int, AsyncIterator[Rows]] = {}
         self._id_step: int = ctx.variables.get("auto_increment_increment", 1)
@@ -156,20 +144,18 @@ class RowWriter:
         """
         results: list[Row] = []
         self._input_count += len(inputs)
-        self._running = operation, inputs
         try:
             for part in _split(inputs):
                 if self._input_count >= MANY_ROWS:
                     await escalate_locks(self.tx, *self.writer.related.values())
                 self._inputs = part
-                results += await self._run_part(self.native, operation, part)
+                results += await self._run_part(operation, part)
         finally:
-            self._batches = None
             self._children.clear()
         return results
 
-    async def _run_part(self, native: _native.RowWriter, operation: Operation, part: Inputs) -> list[Row]:
-        rows = part.encode() if isinstance(part, LiteralRows) else part
+    async def _run_part(self, operation: Operation, part: Inputs) -> list[Row]:
+        native, rows = self.native, part.encode() if isinstance(part, LiteralRows) else part
         if len(rows) >= MANY_ROWS or is_long(rows):
             step = await run_on_worker(self.tx, self.writer.table, partial(native.start, operation, rows))
         else:
@@ -217,8 +203,6 @@ class RowWriter:
                 return self._on_fire
             case "normalize":
                 return self._on_normalize
-            case "predict_stored":
-                return self._on_predict_stored
             case "find":
                 return self._on_find
             case "find_by_key":
@@ -227,8 +211,6 @@ class RowWriter:
                 return self._on_find_children
             case "read_children":
                 return self._on_read_children
-            case "wants_children":
-                return self._on_wants_children
             case "require_single_row":
                 return self._on_require_single_row
             case "has_stale_view":
@@ -311,101 +293,44 @@ class RowWriter:
     async def _on_normalize(self, writer: TableWriter, call: int, values: Row) -> Rows:
         return [describe_table(writer, self.ctx).layout.normalizers[call](values)]
 
-    async def _prepare_lookup(self, table: Table) -> BatchedLookups:
+    async def _prepare_lookup(self, table: Table) -> None:
         """Wait for the row store if the statement is large. Through a cascade, it can be so with few input rows."""
         self._lookup_count += 1
         is_large = max(self._input_count, self._lookup_count) >= MANY_ROWS
         if is_large and table.id not in self._unstored and not await require_in_row_store(self.tx, table):
             self._unstored.add(table.id)
-        if self._batches is None:
-            operation, inputs = self._running
-            count = len(inputs) * (len(self.plan.new_rows) if operation == "insert_values" else 1)
-            root = Level(self.writer.table, count, partial(self._predict, operation, inputs), self.plan.replace)
-            self._batches = BatchedLookups(self.tx, root, self._list_lookups)
-        return self._batches
-
-    def _list_lookups(self, table: Table) -> Sequence[Lookup]:
-        writer = self.writer if table.id == self.writer.table.id else self.writer.get_child(table.id, self.ctx)
-        return describe_table(writer, self.ctx).layout.lookups
-
-    async def _predict(self, operation: Operation, inputs: Inputs) -> Images:
-        """Return the rows that an operation will probably replace, and those that it will write."""
-        width, start = len(self.writer.table.columns), self.plan.start
-        old_at = {"update": start, "delete": start, "cascade": 0, "apply_key": 1, "replace": 0, "overwrite": 0}.get(
-            operation
-        )
-        new_at = {"add": 0, "require_parents": 0, "claim": 2, "replace": width, "overwrite": width}.get(operation)
-        old, new = await self._slice_rows(inputs, old_at), await self._slice_rows(inputs, new_at)
-        for part in _split(inputs) if operation in _PREDICTIONS else ():
-            joined = await self._run_part(self.native.fork(), _PREDICTIONS[operation], part)
-            new += [rows[at : at + width] for rows in joined for at in range(0, len(rows), width)]
-        return old, new
-
-    async def _slice_rows(self, inputs: Inputs, start: int | None) -> list[Row]:
-        if start is None:
-            return []
-        rows, end = list[Row](), start + len(self.writer.table.columns)
-        for number in range(len(inputs)):
-            rows.append(tuple(inputs[number][start:end]))
-            if self._time_slice.is_over():
-                await self._time_slice.yield_now()
-        return rows
-
-    async def _on_predict_stored(self, writer: TableWriter, position: int, value: Value) -> Rows:
-        try:
-            return [(writer.get_converters(self.ctx, lenient=self.plan.ignore)[position](value, 1, lambda *_: None),)]
-        except MySQLError:  # The writer reports the error when it gets to the row.
-            return [(None,)]
 
     async def _on_find(self, writer: TableWriter, call: int, values: Row) -> Rows:
         lookup = describe_table(writer, self.ctx).layout.lookups[call]
-        search, batches = lookup.search, await self._prepare_lookup(lookup.search.table)
+        await self._prepare_lookup((search := lookup.search).table)
         if search.index is not None and search.index.kind == UNIQUE_MULTI_VALUED:
             return await find_by_element(self.tx, search.table, lookup.positions[0], values)
-        if (found := await batches.find(search, value := search.normalize(values))) is not None:
-            return found
         if search.collations:
             return await find_by_columns(self.tx, search.table, search.columns, values, search.collations)
-        return () if (row := await find_unique(self.tx, search.table, search.index, value)) is None else (row,)
+        row = await find_unique(self.tx, search.table, search.index, search.normalize(values))
+        return () if row is None else (row,)
 
     async def _on_find_by_key(self, writer: TableWriter, table_id: int, key: Key) -> Rows:
-        table = writer.related[table_id]
-        if table_id not in self._key_searches:
-            self._key_searches[table_id] = RowSearch.of_key(table)
-        if (found := await (await self._prepare_lookup(table)).find(self._key_searches[table_id], key)) is not None:
-            return found
+        await self._prepare_lookup(table := writer.related[table_id])
         return () if (row := await find_unique(self.tx, table, None, key)) is None else (row,)
 
-    async def _on_find_children(self, parent: TableWriter, call: int, depth: int, values: Row, new_values: Row) -> Rows:
+    async def _on_find_children(self, parent: TableWriter, call: int, depth: int, values: Row) -> Rows:
         """Return the first batch of a row's children. An empty row at its end says that there may be more."""
-        lookup = describe_table(parent, self.ctx).layout.lookups[call]
-        search, batches = lookup.search, await self._prepare_lookup(lookup.search.table)
-        found = await batches.find_children(lookup, depth, values, from_any_table=self._wants_children)
-        if found is not None:
-            return found
+        search = describe_table(parent, self.ctx).layout.lookups[call].search
+        await self._prepare_lookup(search.table)
         children = await spool_by_columns(self.tx, search.table, search.columns, values, search.collations)
         if isinstance(children, list):
-            batches.expect_children(lookup, depth, children, values, new_values)
             return children
 
         async def read() -> AsyncIterator[Rows]:
             async for batch in read_batches(children):
-                batches.expect_children(lookup, depth, rows := list(batch), values, new_values)
-                yield [*rows, ()]
+                yield [*batch, ()]
 
         self._children[depth] = read()
         return await self._on_read_children(parent, depth)
 
     async def _on_read_children(self, _: TableWriter, depth: int) -> Rows:
         return await anext(self._children[depth], None) or ()
-
-    async def _on_wants_children(self, _: TableWriter) -> Rows:
-        """Say whether a cascade may reach a table outside the row store, so that its path must be known in advance."""
-        if self._lookup_count >= MIN_ROWS:
-            stored = filter(None, map(self.tx.engine.row_store.table, self.writer.related))
-            has_long_rows = any(one.readable is not None and one.readable.has_long_rows for one in stored)
-            self._wants_children = has_long_rows or bool(self._unstored)
-        return [(int(self._wants_children),)]
 
     async def _on_require_single_row(self, writer: TableWriter, key: Key) -> Rows:
         has_duplicates = await find_duplicated_keys(self.tx, writer.table)

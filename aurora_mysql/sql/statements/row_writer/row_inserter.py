@@ -6,7 +6,6 @@ from collections.abc import Sequence
 
 from aurora_mysql.catalog.values.text_format import format_double
 from aurora_mysql.core.programs.writes import Operation
-from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.transaction.large_writes import ESCALATION_LOCKS
 from aurora_mysql.engine.transaction.locking import try_lock_whole_table
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -14,7 +13,6 @@ from aurora_mysql.engine.transaction.unique_values import check_counters
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import Ok, Value
-from aurora_mysql.sql.statements.row_writer.batched_lookups import MIN_ROWS
 from aurora_mysql.sql.statements.row_writer.plan import WritePlan
 from aurora_mysql.sql.statements.row_writer.requests import Inputs, Rows, RowWriter
 from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter
@@ -33,7 +31,6 @@ class RowInserter(RowWriter):
         #: The value of insert_id, once the statement has used it, and the number of values reserved from there.
         self._forced_id = self._forced_count = 0
         #: The ids that were reserved last.
-        self._new_ids = range(0)
         self._expected_rows = 0
 
     def expect_rows(self, count: int) -> None:
@@ -41,25 +38,22 @@ class RowInserter(RowWriter):
         self.native.expect_rows(count)
         self._expected_rows = count
 
-    async def prepare(self, row_count: int) -> None:
+    async def prepare(self) -> None:
         """Make sure that the table's counters are above its rows."""
         engine, table = self.writer.engine, self.writer.table
         if not engine.auto_increment.is_checked(table):
             await check_counters(self.tx, table)
-        # The core writes only tables that the row store has, and without a key, no search asks for this one.
-        if table.key_index is None and row_count < MIN_ROWS and (stored := engine.row_store.table(table.id)):
-            await engine.row_store.load(stored, self.tx.ctx)
 
     async def insert_values(self, literals: Inputs) -> None:
         """Insert the plan's `new_rows` once for each list of literals."""
-        await self._prepare_and_run("insert_values", literals, len(literals) * len(self.plan.new_rows))
+        await self._prepare_and_run("insert_values", literals)
 
     async def insert_rows(self, inputs: Inputs) -> None:
         """Insert rows that have a value or DEFAULT for each of the plan's `targets`."""
-        await self._prepare_and_run("insert", inputs, len(inputs))
+        await self._prepare_and_run("insert", inputs)
 
-    async def _prepare_and_run(self, operation: Operation, inputs: Inputs, row_count: int) -> None:
-        await self.prepare(row_count)
+    async def _prepare_and_run(self, operation: Operation, inputs: Inputs) -> None:
+        await self.prepare()
         # Lock the table at once if the statement's rows alone would escalate its locks.
         is_large = max(len(inputs), self._expected_rows) > ESCALATION_LOCKS
         may_repeat_rows = self.plan.replace or self.plan.ignore or self.plan.assignments is not None
@@ -89,7 +83,6 @@ class RowInserter(RowWriter):
             first = counters.next(
                 table, count * step, step=step, offset=self.ctx.variables.get("auto_increment_offset", 1)
             )
-        self._new_ids = range(first, first + count * step, step)
         return [(first,)]
 
     async def _on_report_huge_id(self, _: TableWriter, value: float) -> None:
@@ -97,11 +90,3 @@ class RowInserter(RowWriter):
         if self.ctx.settings.strict and not self.plan.ignore:
             raise error
         self.ctx.warn("Warning", error.errno, error.message)
-
-    async def _on_find_by_key(self, writer: TableWriter, table_id: int, key: Key) -> Rows:
-        """Look for the next generated ids together, when the first of them is needed."""
-        table, ids = self.writer.table, self._new_ids
-        if table_id == table.id and table.key_positions == (self.writer.auto_position,) and key[0] in ids:
-            batches = await self._prepare_lookup(table)
-            await batches.expect_ids(ids[ids.index(key[0]) :])
-        return await super()._on_find_by_key(writer, table_id, key)

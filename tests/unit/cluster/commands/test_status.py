@@ -83,11 +83,6 @@ def test_processes_are_grouped_by_machine_and_release() -> None:
     ]
 
 
-def make_holding_writer(held_s: float) -> list[dict[str, Any]]:
-    hold = {"connection_id": 7, "held_s": held_s}
-    return [{"id": "instance-1", "role": "writer", "state": "available", "checkpoint_hold": hold}]
-
-
 def make_volume(missing: int = 0, **overrides: Any) -> dict[str, Any]:
     copies = [{"id": number, "state": "missing" if number <= missing else "ok"} for number in range(1, 7)]
     return {"copies": copies, "is_writable": True, "usage": {"left_bytes": 1}, "chunk_scrub": {"lost": 0}, **overrides}
@@ -113,11 +108,10 @@ def make_volume(missing: int = 0, **overrides: Any) -> dict[str, Any]:
             "degraded",
             "the backup is 61 s behind: slow",
         ),
-        ({"instances": make_holding_writer(1)}, "ok", None),
         (
-            {"instances": make_holding_writer(60)},
+            {"instances": [{"id": "one", "role": "writer", "state": "available", "checkpoint_problem": "no room"}]},
             "degraded",
-            "a transaction of session 7 has held back the checkpoints of instance-1 for 60 s",
+            "one can't store its runs in a checkpoint: no room",
         ),
         ({"router": {"state": "starting"}}, "degraded", "the router is starting"),
         ({"volume": None}, "degraded", "the writer did not report the state of its storage"),

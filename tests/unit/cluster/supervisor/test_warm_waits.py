@@ -58,7 +58,7 @@ def test_a_new_reader_waits_until_it_is_warm(becomes_warm, caplog):
     warming = SimpleNamespace(is_warm=False, is_filling=False, percent=40, update=lambda: None)
     file = SimpleNamespace(shared=SimpleNamespace(checkpoints=None))
     engine = SimpleNamespace(row_store=SimpleNamespace(warming=warming, file=file), is_writer=False)
-    receiver = SimpleNamespace(knows_stored_tables=True, target=(1, 1))
+    receiver = SimpleNamespace(target=(1, 1))
 
     async def wait():
         waiting = asyncio.create_task(

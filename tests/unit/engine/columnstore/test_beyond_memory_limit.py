@@ -101,8 +101,8 @@ def test_lookups_never_run_out_of_memory_for_the_index_blocks_that_they_load(lar
     with_engine(large, work, memory_limit_bytes=LIMIT_BYTES)
 
 
-@pytest.mark.parametrize(("failures", "errno", "rows"), [(1, None, 1000), (100, 1041, 0)])
-def test_a_bulk_check_without_memory_is_repeated_and_then_gives_1041(tmp_path, monkeypatch, failures, errno, rows):
+@pytest.mark.parametrize(("failures", "errno", "rows"), [(1, None, 1), (100, 1041, 0)])
+def test_a_check_without_memory_is_repeated_and_then_gives_1041(tmp_path, monkeypatch, failures, errno, rows):
     with_cursor, calls = run_reads.with_cursor, []
 
     def starved(work, cursor):
@@ -114,7 +114,7 @@ def test_a_bulk_check_without_memory_is_repeated_and_then_gives_1041(tmp_path, m
     monkeypatch.setattr(run_reads, "with_cursor", lambda tx, work, _: with_cursor(tx, partial(starved, work)))
     for name in ("require", "load"):
         monkeypatch.setattr(RowStore, name, AsyncMock(return_value=False))
-    (tmp_path / "rows").write_text("".join(f"{number}\n" for number in range(1000)))
+    (tmp_path / "rows").write_text("1\n")
     with run_local_server(tmp_path) as server, server.connect(local_infile=True) as session:
         query(session, "CREATE TABLE t (name VARCHAR(9), UNIQUE (name(5)))")
         server.services.engine.auto_increment.raise_above_stored(server.services.engine.catalog.tables["d", "t"], {})

@@ -83,9 +83,8 @@ def test_one_scan_deletes_a_hundredth_of_the_table(store, applier, monkeypatch):
 
 
 @pytest.mark.parametrize("seed", mark_seeds(range(2), default=[0]))
-def test_snapshots_and_lookups_match_a_model(store, applier, seed):
+def test_snapshots_match_a_model(store, applier, seed):
     dice, model, snapshots = random.Random(seed), {row[0]: row for row in make_rows(range(ROWS))}, []
-    applier.sort_keys(ITEMS, "__k_code")
     for step in range(20):
         keys = dice.sample(range(ROWS - 10, ROWS + 10), 6)
         deleted, rows = [key for key in keys[:2] if key in model], make_rows(keys[2:], step)
@@ -96,15 +95,13 @@ def test_snapshots_and_lookups_match_a_model(store, applier, seed):
             change = TableChange(1, ColumnRows(ArrowLayout(ITEMS).rows(rows).select([0, 1, 2])))
         apply(applier, change)
         model |= {row[0]: row for row in rows}
-        snapshots.append((open_snapshot(store, 0, (), applier.catalog), dict(model), keys[1:3]))
+        snapshots.append((open_snapshot(store, 0, (), applier.catalog), dict(model)))
         if dice.random() < 0.1:
             applier.checkpoint()
             assert read(store.root) == sorted(model.values())
-    assert any(delta.steps > 3 for snapshot, *_ in snapshots for delta in snapshot.deltas.values())
-    for snapshot, state, keys in snapshots:
+    assert any(delta.steps > 3 for snapshot, _ in snapshots for delta in snapshot.deltas.values())
+    for snapshot, state in snapshots:
         assert read(snapshot.cursor, snapshot.get_source(ITEMS)) == sorted(state.values())
-        found = applier.sorted_keys.fetch(snapshot.cursor, ITEMS, "__k_code", [f"c{key}" for key in keys], snapshot)
-        assert sorted(found) == sorted(state[key] for key in keys if key in state)
         end_snapshot(store, snapshot)
 
 
@@ -162,28 +159,6 @@ def test_a_spilled_commit_without_memory_is_repeated(tmp_path, store, applier, m
     apply(applier, ChangeSpool(tmp_path, 0).add(TableChange(1, make_rows(range(ROWS), 1))))
     assert RowStatements.delete_queued is delete_queued
     assert read(store.root) == make_rows(range(ROWS), 1)
-
-
-def test_a_merge_of_few_keys_uses_a_temporary_index(store, applier, monkeypatch):
-    applier.sort_keys(ITEMS, "id")
-    merge, searched = RowStatements.merge, []
-    monkeypatch.setattr(RowStatements, "merge", lambda *it: searched.append(it[2]) or merge(*it))
-    for value in (1, 2):
-        apply(applier, TableChange(1, make_rows([0], value)))
-        applier.merge()
-    assert searched == [[f"rowid >= {ROWS}", "rowid = 0"]] * 2
-    assert read(store.root) == make_rows([0], 2) + make_rows(range(1, ROWS))
-
-
-def test_a_temporary_index_survives_checkpoints_after_many_deletes(store, applier):
-    store.root.execute(f"INSERT INTO t1 (id) FROM range({ROWS}, 400000)")
-    applier.checkpoint()
-    applier.sort_keys(ITEMS, "id")
-    store.root.execute("DELETE FROM t1 WHERE id % 4 > 0 OR id > 300000")
-    applier.checkpoint()
-    apply(applier, TableChange(1, make_rows([-1]), (), RowsBefore()))
-    found = applier.sorted_keys.fetch(store.root, ITEMS, "id", [-1, 8, 9, 200_000])
-    assert applier.sorted_keys.indexes and sorted(row[0] for row in found) == [-1, 8, 200_000]
 
 
 @pytest.mark.parametrize("way", ["delta", "several deltas", "streamed"])

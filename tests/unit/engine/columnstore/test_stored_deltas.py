@@ -208,14 +208,6 @@ def test_a_stored_delta_that_fails_twice_marks_its_table_as_crashed(instance, mo
     assert instance.applier.crashed.ids == {ITEMS.id}
 
 
-def test_a_temporary_index_locates_stored_keys(instance):
-    instance.applier.sort_keys(ITEMS, "id")
-    expected = store_changes(instance)
-    assert len(instance.applier.sorted_keys.locate(instance.store.deltas["t1"])) == 3
-    instance.applier.merge()
-    assert read(instance.store.root) == expected
-
-
 def test_a_failed_store_is_repeated_once(instance, monkeypatch):
     finish = batch_writer.BatchWriter.finish
 

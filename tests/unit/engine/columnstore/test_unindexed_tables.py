@@ -1,18 +1,12 @@
-"""Test statements on large tables, which have no index in DuckDB, and when an instance creates one again."""
+"""Test statements on large tables, which have no index in DuckDB."""
 
 import asyncio
 import random
-import threading
 import time
-from dataclasses import replace
 
-import pymysql
 import pytest
 
-from aurora_mysql.engine import index_keeper
-from aurora_mysql.engine.columnstore import sorted_keys
-from aurora_mysql.engine.rowstore import load_policy
-from aurora_mysql.engine.rowstore.load_policy import Coverage
+from aurora_mysql.engine.columnstore import local_indexes
 from aurora_mysql.engine.transaction import query_cursor
 from aurora_mysql.engine.transaction.queries import find_by_columns, run_query
 from aurora_mysql.redo.record import Commit, TableChange
@@ -24,9 +18,7 @@ ROWS = 2000
 
 @pytest.fixture(autouse=True)
 def small_limits(monkeypatch):
-    monkeypatch.setattr(load_policy, "LARGE_TABLE_ROWS", ROWS // 2)
-    monkeypatch.setattr(index_keeper, "REVIEW_INTERVAL_S", 3600)
-    monkeypatch.setattr(sorted_keys, "SLOW_SCAN_S", 0)
+    monkeypatch.setattr(local_indexes, "LARGE_TABLE_ROWS", ROWS // 2)
 
 
 @pytest.fixture
@@ -66,7 +58,7 @@ def get_stored(server):
 
 def exclude_from_row_store(stored):
     stored.suspend("the test excludes it")
-    stored.policy.record_failure(time.monotonic() + 3600)
+    stored.retry.record_failure(time.monotonic() + 3600)
 
 
 #: Each query, its result after row 7 got the value 1, and whether it needs no scan of `t`.
@@ -95,7 +87,6 @@ QUERIES = [
 
 @pytest.mark.parametrize("is_served", [True, False])
 def test_key_conditions_of_duckdb_queries_use_an_index(server, supplied, is_served):
-    engine = server.services.engine
     if not is_served:
         server.call(lambda: exclude_from_row_store(get_stored(server)))
     with server.connect() as session:
@@ -107,7 +98,6 @@ def test_key_conditions_of_duckdb_queries_use_an_index(server, supplied, is_serv
                 assert query(session, in_duckdb(sql)) == rows, sql
                 assert is_lookup == bool(supplied) and sum(supplied) <= 3, sql
         assert query(session, "SELECT id FROM t WHERE code = 'C9'") == [(9,)]
-    assert {column for _, column in engine.sorted_keys.indexes} == (set() if is_served else {"id", "__k_code"})
 
 
 @pytest.mark.parametrize("is_served", [True, False])
@@ -126,29 +116,7 @@ def test_keys_of_other_types_are_looked_up(server, supplied, is_served):
             supplied.clear()
             assert query(session, in_duckdb(f"SELECT u FROM t WHERE {condition}")) == [(4,)], condition
             assert supplied == [1], condition
-
-
-def test_an_index_waits_for_the_transactions_that_see_deleted_rows(server):
-    engine = server.services.engine
-    applier, keeper, table = engine.index_keeper._applier, engine.index_keeper, engine.catalog.tables["d", "s"]
-
-    def update():
-        query(session, "UPDATE s SET total = total + 1")
-        apply_all(server)
-
-    with server.connect() as session:
-        cursor = engine.column_store.borrow()
-        cursor.execute(f"BEGIN; SELECT count(*) FROM {table.physical_name}").fetchall()
-        update()
-        run(server, engine.apply_queue.run(applier.set_indexed, table, False))
-        run(server, keeper.review(time.monotonic()))
-        update()
-        cursor.execute("ROLLBACK")
-        engine.column_store.release(cursor)
-        update()
-        run(server, keeper.review(time.monotonic() + 60))
-        assert table.storage_name not in applier.indexes.unindexed
-        assert query(session, in_duckdb("SELECT total FROM s WHERE id = 1")) == [(3,)]
+        assert get_stored(server).is_loaded == is_served
 
 
 def test_read_views_loads_and_schema_changes_see_deltas(server):
@@ -180,28 +148,6 @@ def test_read_views_loads_and_schema_changes_see_deltas(server):
         assert query(session, "SELECT SUM(v), COUNT(*) FROM t") == [(total, ROWS)]
 
 
-@pytest.mark.parametrize("errno", [1317, 3024])
-def test_the_wait_for_a_temporary_index_can_be_ended(server, monkeypatch, errno):
-    engine, may_build = server.services.engine, threading.Event()
-
-    def build_slowly(*_):
-        if errno == 1317:
-            query(other, f"KILL QUERY {session.thread_id()}")
-        ended_waits.append(may_build.wait(20))
-
-    server.call(lambda: exclude_from_row_store(get_stored(server)))
-    monkeypatch.setattr(index_keeper, "_SLOW_SCANS", 0)
-    monkeypatch.setattr(engine.sorted_keys, "build", build_slowly)
-    ended_waits = []
-    with server.connect() as session, server.connect() as other:
-        query(session, f"SET max_execution_time = {200 if errno == 3024 else 0}")
-        with pytest.raises(pymysql.MySQLError) as raised:
-            query(session, "SELECT v FROM t WHERE id = 7")
-        assert (raised.value.args[0], ended_waits) == (errno, [])
-        may_build.set()
-        run(server, engine.apply_queue.run(lambda: None))
-
-
 async def fill(world, table=ITEMS):
     await world.put(table, *[(n, f"c{n}", n) for n in range(ROWS)])
     await world.rows(table=table)
@@ -219,32 +165,6 @@ def test_columns_named_by_position_and_foreign_keys_are_looked_up(tmp_path, supp
         exclude_from_row_store(world.engine.row_store.table(ITEMS.id))
         assert await find_by_columns(tx, ITEMS, ["id"], [6], [None]) == [(6, "c6", 6)]
         assert supplied == [1, 1, 1]
-
-    with_world(tmp_path, work)
-
-
-def test_indexes_follow_the_row_store_slowly_and_within_their_memory(tmp_path, monkeypatch):
-    async def work(world):
-        engine, second = world.engine, replace(ITEMS, id=2, name="second")
-        await world.create(second)
-        await fill(world)
-        await fill(world, second)
-        monkeypatch.setattr(index_keeper, "_INDEX_BYTES_PER_ROW", engine.options.memory_limit_bytes // (5 * ROWS))
-        for now_s, coverage, expected in [
-            (0, Coverage.PENDING, []),
-            (100, Coverage.NONE, []),
-            (200, Coverage.NONE, [("t1",), ("t1",)]),
-            (300, Coverage.SERVED, [("t1",), ("t1",)]),
-            (900, Coverage.PENDING, [("t1",), ("t1",)]),
-            (901, Coverage.SERVED, []),
-        ]:
-            monkeypatch.setattr(engine.index_keeper, "_get_coverage", lambda _, coverage=coverage: coverage)
-            await engine.index_keeper.review(now_s)
-            await world.put(ITEMS, (ROWS + now_s, None, 0))
-            found = await run_query(
-                world.begin(autocommit=True), "SELECT table_name FROM duckdb_indexes()", tables=[ITEMS]
-            )
-            assert found.rows == expected, now_s
 
     with_world(tmp_path, work)
 

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from aurora_mysql.core._native import StoreError
-from aurora_mysql.engine.rowstore import load_policy, loader, pauses, store_file
+from aurora_mysql.engine.rowstore import loader, pauses, store_file
 from aurora_mysql.engine.transaction import unique_values
 from replicas.prepared_indexes import list_prepared_indexes
 from replicas.warm_up import WarmUp
@@ -29,7 +29,7 @@ def test_a_job_pauses_only_while_clients_commit(monkeypatch, records_per_step, e
 
 
 def test_flushes_and_saves_continue_during_a_large_load(tmp_path, monkeypatch):
-    monkeypatch.setattr(load_policy, "SMALL_TABLE_ROWS", 0)
+    monkeypatch.setattr(loader, "SMALL_TABLE_ROWS", 0)
     monkeypatch.setattr(store_file, "_FLUSH_INTERVAL_S", 0)
 
     async def work(instance):
@@ -40,7 +40,7 @@ def test_flushes_and_saves_continue_during_a_large_load(tmp_path, monkeypatch):
         await until(lambda: not store.file.store.memtable_bytes)
         await instance.engine.apply_queue.wait(instance.engine.visible_lsn)
         fetch = store.loader._fetch
-        store.loader._fetch = lambda stored: (reached.set(), resume.wait(30), fetch(stored))[-1]
+        store.loader._fetch = lambda *it: (reached.set(), resume.wait(30), fetch(*it))[-1]
         instance.get_stored().unload()
         loading = asyncio.create_task(instance.load())
         await until(reached.is_set)
@@ -94,8 +94,6 @@ def test_a_reader_builds_the_writers_prepared_index_and_drops_it_when_promoted(t
 
 @pytest.mark.parametrize("key", ["PRIMARY KEY (id)", "KEY (id)"])
 def test_a_new_writer_checks_a_large_tables_counter_without_a_scan(tmp_path, monkeypatch, key):
-    monkeypatch.setattr(load_policy, "LARGE_TABLE_ROWS", 2)
-
     async def work(instance):
         await instance.run(f"CREATE TABLE t (id INT AUTO_INCREMENT, {key})", "INSERT INTO t VALUES (-9), (70), (3)")
         await instance.load()

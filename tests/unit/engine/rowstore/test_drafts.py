@@ -85,8 +85,7 @@ def test_an_abandoned_draft_never_supplies_its_old_rows(tmp_path, monkeypatch, i
         await tx.rollback()
         instance.session.ctx.draft = None
         await instance.run("UPDATE t SET v = 11 WHERE id = 1")
-        instance.get_stored().unload()
-        instance.get_stored().policy.misses = 0
+        instance.get_stored().suspend("a test")
         await instance.save()
         if is_restarted:
             await instance.run("ALTER TABLE t ADD b INT DEFAULT 7")

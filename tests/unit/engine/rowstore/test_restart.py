@@ -11,7 +11,7 @@ from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine import commit_log
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.ordering import load_collation
-from aurora_mysql.engine.rowstore import catch_up, layout, load_policy, save_schedule, table_copy
+from aurora_mysql.engine.rowstore import catch_up, layout, save_schedule, table_copy
 from aurora_mysql.engine.rowstore.store_file import FILE_NAME, NEWEST
 from aurora_mysql.engine.transaction.row_reads import read_row
 from aurora_mysql.engine.verify import check_row_store
@@ -69,7 +69,7 @@ def test_the_store_follows_writes_and_schema_changes_across_crashes(seed, tmp_pa
                 await instance.restart()
             if action in (5, 6):
                 await instance.assert_stored()
-        assert instance.loads == ["t"]
+        assert instance.loads == []
 
     with_restartable(tmp_path, work, apply_interval_s=100.0)
 
@@ -93,7 +93,7 @@ def test_an_index_that_was_saved_in_the_order_of_release_0_6_is_built_again(coll
             await until(lambda stored=stored: not stored.copy.native.has_unbuilt_indexes)
             await instance.assert_stored()
             assert await check_row_store(instance.engine, instance.session.ctx, stored.keys.table) == []
-            assert instance.loads == ["t"] and caplog.text.count("its indexes are built again") == 1
+            assert instance.loads == [] and caplog.text.count("its indexes are built again") == 1
             await instance.save()
 
     with_restartable(tmp_path, work)
@@ -110,12 +110,12 @@ def test_an_old_snapshot_does_not_hold_back_a_save(tmp_path):
         del instance.volume.records[:-1]
         instance.volume.records[0] = replace(instance.volume.records[0], lsn=0)  # no redo is left
         await instance.restart()
-        assert list(instance.get_stored().get((1,), NEWEST)) == [(1, 99, "Text 1")] and instance.loads == ["t"]
+        assert list(instance.get_stored().get((1,), NEWEST)) == [(1, 99, "Text 1")] and instance.loads == []
 
     with_restartable(tmp_path, work)
 
 
-def test_the_store_is_saved_regularly_and_encrypted_and_deleted_when_it_is_empty(tmp_path, monkeypatch):
+def test_the_store_is_saved_regularly_and_encrypted(tmp_path, monkeypatch):
     monkeypatch.setattr(save_schedule, "SAVE_INTERVAL_S", 0.01)
 
     async def work(instance):
@@ -126,9 +126,7 @@ def test_the_store_is_saved_regularly_and_encrypted_and_deleted_when_it_is_empty
         assert b"secret" not in path.read_bytes() and path.stat().st_mode & 0o777 == 0o600
         await instance.restart()
         await instance.assert_stored()
-        assert instance.loads == ["t"]
-        await instance.run("DROP TABLE t")
-        await until(lambda: not path.exists())
+        assert instance.loads == []
 
     with_restartable(tmp_path, work, root_key=RootKey.generate())
 
@@ -170,7 +168,7 @@ def test_the_catch_up_waits_for_a_read_quorum_and_survives_a_shutdown(tmp_path, 
         await engine.close()
         await instance.start()
         await instance.assert_stored()
-        assert instance.loads == ["t"]
+        assert instance.loads == []
 
     with_restartable(tmp_path, work)
 
@@ -194,7 +192,6 @@ FAULTS = {
     "is damaged": lambda _, path: overwrite(path, range(8192, path.stat().st_size, 512), bytes(32)),
     "has no saved state": lambda _, path: path.write_bytes(b"something else"),
     "which the volume no longer has": trim_redo,
-    "doesn't fit": lambda instance, _: setattr(instance, "options", replace(instance.options, cache_file_bytes=0)),
 }
 
 
@@ -212,7 +209,7 @@ def test_an_unusable_file_is_discarded_with_a_reason(reason, tmp_path, caplog):
         assert reason in record.args[0], "an encrypted cluster's log would hide the text of an exception"
         await instance.load()
         await instance.assert_stored()
-        assert instance.loads == ["t", "t"]
+        assert instance.loads == ["t"]
 
     with_restartable(tmp_path, work)
 
@@ -247,9 +244,7 @@ def test_a_file_from_another_history_is_discarded(later_commits, is_applied, tmp
     with_restartable(tmp_path / "first", work, apply_interval_s=100.0)
 
 
-def test_tables_that_are_far_behind_or_were_copied_are_loaded_again(tmp_path, monkeypatch):
-    monkeypatch.setattr(catch_up, "_MIN_RELOAD_ROWS", 0)
-
+def test_the_catch_up_follows_copied_dropped_and_renamed_tables(tmp_path):
     async def work(instance):
         await fill(instance)
         for name in ("copied", "dropped", "renamed"):
@@ -263,14 +258,13 @@ def test_tables_that_are_far_behind_or_were_copied_are_loaded_again(tmp_path, mo
         await instance.start()
         for name in ("t", "copied", "moved"):
             await instance.assert_stored(name)
-        assert sorted(instance.loads) == ["copied", "t"]
+        assert instance.loads == []
 
     with_restartable(tmp_path, work)
 
 
 @pytest.mark.parametrize("waiting_bytes", [0, 3000, 1 << 20])
 def test_a_large_table_catches_up_however_far_it_is_behind(waiting_bytes, tmp_path, monkeypatch):
-    monkeypatch.setattr(catch_up, "_MIN_RELOAD_ROWS", 0)
     monkeypatch.setattr(catch_up, "_MAX_WAITING_BYTES", waiting_bytes)
 
     async def work(instance):
@@ -278,10 +272,9 @@ def test_a_large_table_catches_up_however_far_it_is_behind(waiting_bytes, tmp_pa
         await instance.run("UPDATE t SET k = k + 1", "UPDATE t SET k = k + 1")
         await instance.engine.checkpoint()
         await instance.run(*[f"UPDATE t SET k = k + 1 WHERE id = {n}" for n in range(30)])
-        monkeypatch.setattr(load_policy, "LARGE_TABLE_ROWS", 10)
         await instance.restart()
         await instance.assert_stored()
-        assert instance.loads == ["t"]
+        assert instance.loads == []
 
     with_restartable(tmp_path, work)
 
@@ -295,12 +288,12 @@ def test_a_table_that_was_saved_with_a_prepared_index_is_kept(tmp_path):
         await instance.run("ALTER TABLE t ADD KEY (id, k)")
         await instance.restart()
         await instance.assert_stored()
-        assert instance.loads == ["t"]
+        assert instance.loads == []
 
     with_restartable(tmp_path, work)
 
 
-@pytest.mark.parametrize(("failures", "loads"), [(3, 1), (1000, 2)])
+@pytest.mark.parametrize(("failures", "loads"), [(3, []), (1000, ["t"])])
 def test_a_large_table_survives_a_few_failed_reads_of_the_redo(failures, loads, tmp_path, monkeypatch):
     monkeypatch.setattr(catch_up, "_RETRY_S", 0)
 
@@ -308,12 +301,11 @@ def test_a_large_table_survives_a_few_failed_reads_of_the_redo(failures, loads, 
         await fill(instance)
         await instance.run("UPDATE t SET k = k + 1")
         await instance.engine.checkpoint()
-        monkeypatch.setattr(load_policy, "LARGE_TABLE_ROWS", 10)
         read, empty_results = instance.volume.read, [iter(())] * failures
         instance.volume.read = lambda *lsns: empty_results.pop() if empty_results else read(*lsns)
         await instance.restart()
         await instance.load()
         await instance.assert_stored()
-        assert instance.loads == ["t"] * loads
+        assert instance.loads == loads
 
     with_restartable(tmp_path, work)

@@ -14,11 +14,12 @@ import pytest
 from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.core._native import StoreError
 from aurora_mysql.engine.client_session import NoSession
-from aurora_mysql.engine.rowstore import load_policy, loader, store_file, table_copy
+from aurora_mysql.engine.rowstore import loader, retry_delay, store_file, table_copy
 from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.engine.transaction.locking import get_for_update
 from aurora_mysql.engine.transaction.row_reads import read_row
 from aurora_mysql.errors import MySQLError
+from aurora_mysql.util.formats import FixedFormats
 from tests.support.engine_world import ITEMS, find_by_code, insert, until, with_world
 from tests.support.query_session import QuerySession, flush_constantly, rows_of, slow_queries
 from tests.support.random_text import make_text
@@ -83,10 +84,9 @@ def test_every_type_is_the_same_from_a_commit_and_from_duckdb(tmp_path):
     with_session(tmp_path, work)
 
 
-def test_large_table_is_loaded_on_demand_while_it_changes(tmp_path, monkeypatch):
+def test_large_table_is_loaded_while_it_changes(tmp_path, monkeypatch):
     flush_constantly(monkeypatch)
-    monkeypatch.setattr(load_policy, "SMALL_TABLE_ROWS", 10)
-    monkeypatch.setattr(load_policy, "_ROWS_PER_MISS", 1000)
+    monkeypatch.setattr(loader, "SMALL_TABLE_ROWS", 10)
     monkeypatch.setattr(loader, "_LOAD_BYTES", 1)
     monkeypatch.setattr(loader, "_FETCH_ROWS", 50)
 
@@ -95,7 +95,7 @@ def test_large_table_is_loaded_on_demand_while_it_changes(tmp_path, monkeypatch)
         await w.put(ITEMS, *rows)
         await w.rows()
         stored = await load(w.engine)
-        assert stored.copy is None
+        stored.unload()
         while stored.readable is None:
             changed = items(rng.sample(range(5000), rng.choice([1, 5])), rng.randrange(100))
             await update(w, changed)
@@ -139,16 +139,21 @@ def test_old_snapshot_cannot_make_the_memtable_grow(tmp_path):
     with_world(tmp_path, work, row_store_bytes=1 << 20)
 
 
-def test_commits_continue_while_a_flush_is_stuck(tmp_path):
-    async def work(w):
-        stored, file, resume = await load(w.engine), w.engine.row_store.file, threading.Event()
-        file.flush, file.overload_bytes = lambda *_: resume.wait(30), 1 << 19
+def test_commits_wait_while_a_flush_is_stuck(tmp_path):
+    async def write(w):
         for start in range(0, 2000, 500):
             await w.put(ITEMS, *items(range(start, start + 500)))
-        del file.flush
+
+    async def work(w):
+        stored, file, resume = await load(w.engine), w.engine.row_store.file, threading.Event()
+        flush = file.flush
+        file.flush, file.overload_bytes = lambda *it: resume.wait(30) and flush(*it), 1 << 19
+        writing = asyncio.create_task(write(w))
+        await until(lambda: not w.engine.row_store.has_room(for_large=False))
+        assert not writing.done()
         resume.set()
-        assert stored.copy is None
-        assert await get(w, 1999) == (1999, "code 1999", 0)
+        await writing
+        assert list(stored.get((1999,), NEWEST)) == [(1999, "code 1999", 0)]
 
     with_world(tmp_path, work, row_store_bytes=1 << 20)
 
@@ -164,7 +169,7 @@ def test_full_file_leaves_the_table_to_duckdb(tmp_path, caplog):
     with_world(tmp_path, work, row_store_bytes=1 << 20, cache_file_bytes=0)
 
 
-def test_file_is_released_when_the_disk_is_nearly_full(tmp_path, monkeypatch, request):
+def test_file_is_released_on_a_full_disk_before_the_upgrade_has_finished(tmp_path, monkeypatch, request):
     monkeypatch.setattr(store_file, "_NEGLIGIBLE_BYTES", 0)
     monkeypatch.setattr(store_file, "_FLUSH_INTERVAL_S", 0.01)
     usage = [shutil.disk_usage(tmp_path)._replace(free=1 << 40)]
@@ -183,7 +188,7 @@ def test_file_is_released_when_the_disk_is_nearly_full(tmp_path, monkeypatch, re
         await until(lambda: w.engine.row_store.file.store is None and not has_file(), "the file to be closed")
         assert await get(w, 1) == (1, "a", 0)
 
-    with_world(tmp_path, work, row_store_bytes=1 << 20)
+    with_world(tmp_path, work, row_store_bytes=1 << 20, formats=FixedFormats())
 
 
 def test_damaged_file_is_rebuilt(tmp_path):
@@ -196,7 +201,7 @@ def test_damaged_file_is_rebuilt(tmp_path):
         stored = await load(w.engine)
         damaged_store, stored._readable = w.engine.row_store.file.store, Damaged()
         assert await get(w, 1) == (1, "a", 0)
-        stored.policy = load_policy.LoadPolicy()
+        stored.retry = retry_delay.RetryDelay()
         assert list((await load(w.engine)).get((1,), NEWEST)) == [(1, "a", 0)]
         assert w.engine.row_store.file.store is not damaged_store
 
@@ -259,7 +264,7 @@ def test_table_that_cannot_fit_is_not_read_while_blocks_are_missing(tmp_path, mo
     async def work(schema):
         engine = schema.engine
         await schema.run("CREATE TABLE t (id INT PRIMARY KEY, a TEXT)")
-        await schema.rows("t", [(key, "a" * 100) for key in range(load_policy.SMALL_TABLE_ROWS + 1)])
+        await schema.rows("t", [(key, "a" * 100) for key in range(loader.SMALL_TABLE_ROWS + 1)])
         await engine.apply_queue.wait(engine.visible_lsn)
         stored = engine.row_store.table(engine.catalog.tables["d", "t"].id)
         stored.unload()
@@ -267,7 +272,6 @@ def test_table_that_cannot_fit_is_not_read_while_blocks_are_missing(tmp_path, mo
             patch.setattr(type(engine.column_store.file), "is_complete", False)
             patch.setattr(engine.row_store.file, "update_limit", lambda _: 900_000)
             patch.setattr(engine.row_store.loader, "_fetch", None)
-            stored.policy.want()
             engine.row_store.loader.request(stored)
             await until(lambda: "doesn't fit in the row store" in caplog.text)
         assert stored.readable is None
@@ -284,7 +288,7 @@ def test_large_rows_are_fetched_in_small_batches(tmp_path, monkeypatch):
         engine = schema.engine
         await engine.apply_queue.wait(engine.visible_lsn)
         stored = await load(engine, engine.catalog.tables["d", "t"])
-        assert [batch.num_rows for batch in engine.row_store.loader._fetch(stored)] == [2] * 5
+        assert [batch.num_rows for batch in engine.row_store.loader._fetch(stored, 10)] == [2] * 5
 
     with_session(tmp_path, work)
 
@@ -295,7 +299,6 @@ def test_kill_ends_the_wait_for_a_large_commit(tmp_path, monkeypatch):
 
     async def work(w):
         stored, session = await load(w.engine), NoSession()
-        stored.policy.is_permanent = True
         monkeypatch.setattr(table_copy, "apply_change", lambda *_: resume.wait(30))
         await w.put(ITEMS, *items(range(10)))
         stored.release_waiters()

@@ -1,11 +1,9 @@
-"""Test that schema changes and bulk writes keep a table in the row store, or bring it back."""
+"""Test that schema changes and bulk writes keep a table in the row store."""
 
-import asyncio
 
 import pytest
 
-from aurora_mysql.engine.rowstore import load_policy, row_store, table_copy
-from aurora_mysql.engine.rowstore.load_policy import Coverage
+from aurora_mysql.engine.rowstore import table_copy
 from aurora_mysql.engine.rowstore.store_file import NEWEST
 from tests.support.engine_world import until
 from tests.support.restartable import with_restartable
@@ -34,7 +32,7 @@ def test_added_columns_have_the_values_that_duckdb_has(key, tmp_path):
         await instance.run("ALTER TABLE t ALTER c0 SET DEFAULT 5, DROP k, ADD k INT DEFAULT 8 FIRST, COMMENT 'new'")
         await instance.run("ALTER TABLE t RENAME COLUMN c0 TO c1, RENAME COLUMN c1 TO c0, RENAME TO u")
         await instance.assert_stored("u")
-        assert instance.loads == ["t"]
+        assert instance.loads == []
 
     with_restartable(tmp_path, work)
 
@@ -57,7 +55,7 @@ def test_a_new_index_has_the_keys_that_a_load_would_give_it(collation, tmp_path)
         await instance.assert_stored()
         await instance.run("UPDATE t SET s = 'other' WHERE id < 3", "DELETE FROM t WHERE id = 4")
         await instance.assert_stored()
-        assert instance.loads == ["t"]
+        assert instance.loads == []
 
     with_restartable(tmp_path, work)
 
@@ -75,7 +73,7 @@ def test_the_old_indexes_serve_while_a_new_one_is_built(tmp_path, monkeypatch):
             await instance.save()
         await instance.restart()
         await instance.assert_stored()
-        assert instance.loads == ["t"]
+        assert instance.loads == []
 
     with_restartable(tmp_path, work)
 
@@ -89,11 +87,11 @@ def test_the_old_indexes_serve_while_a_new_one_is_built(tmp_path, monkeypatch):
         "ALTER TABLE t ADD g INT AS (k + 1) STORED",
     ],
 )
-def test_a_table_in_use_returns_after_a_change_that_its_rows_do_not_survive(statement, tmp_path):
+def test_a_rebuilt_table_is_in_the_store(statement, tmp_path):
     async def work(instance):
         await fill(instance, "k INT, s LONGTEXT")
         await instance.run(statement)
-        await until(lambda: len(instance.loads) == 2 and instance.get_stored().readable)
+        await until(lambda: instance.get_stored().readable)
         await instance.run("DELETE FROM t WHERE id = 1")
         await instance.assert_stored()
 
@@ -107,43 +105,18 @@ def test_bulk_writes_keep_a_table_in_the_store(tmp_path):
         await instance.load()
         await instance.run("INSERT INTO t SELECT a.n * 200 + b.n, b.n FROM n a, n b", "UPDATE t SET k = k + 1")
         await instance.assert_stored()
-        assert instance.loads.count("t") == 1
+        assert instance.loads == []
 
     with_restartable(tmp_path, work)
 
 
-@pytest.mark.parametrize(("keys", "coverage"), [("", Coverage.NONE), (", KEY (k)", Coverage.SERVED)])
-def test_a_large_table_with_an_index_is_in_the_store_without_any_search(keys, coverage, tmp_path, monkeypatch):
-    monkeypatch.setattr(load_policy, "LARGE_TABLE_ROWS", 100)
-    monkeypatch.setattr(load_policy, "_MAX_UNUSED_S", 0)
-
+def test_every_table_is_in_the_store_without_any_search(tmp_path):
     async def work(instance):
-        await instance.run(f"CREATE TABLE t (k INT{keys})", "INSERT INTO t VALUES " + ", ".join(["(1)"] * 100))
+        await instance.run("CREATE TABLE t (k INT)", "INSERT INTO t VALUES (1), (1)")
         await instance.restart()
         store, stored = instance.engine.row_store, instance.get_stored()
-        await until(lambda: store.get_coverage(stored.keys.table) is coverage)
-        assert stored.is_loaded == bool(keys)
-        assert [stored.policy.check_unused(0, now_s) for now_s in (1, 2)] == [False, not keys]
+        await until(lambda: stored.is_loaded)
         stored.suspend("a test")
-        assert store.get_coverage(stored.keys.table) is Coverage.NONE and not await store.require(stored)
-
-    with_restartable(tmp_path, work)
-
-
-def test_a_reader_keeps_the_tables_of_the_writer_and_evicts_unused_ones(tmp_path, monkeypatch):
-    monkeypatch.setattr(row_store, "_EVICTION_INTERVAL_S", 0.01)
-    monkeypatch.setattr(load_policy, "_MAX_UNUSED_S", 0)
-
-    async def work(instance):
-        await instance.run("CREATE TABLE t (id INT PRIMARY KEY)", "INSERT INTO t VALUES (1), (2)")
-        store, stored = instance.engine.row_store, instance.get_stored()
-        stored.unload()
-        store.warming.follow([(stored.keys.table.id, 2), (999, 5)])
-        assert (store.warming.is_warm, store.warming.percent) == (False, 0)
-        await until(lambda: store.warming.is_warm)
-        await asyncio.sleep(0.05)
-        assert store.list_loaded() == [(stored.keys.table.id, 2)]
-        store.warming.follow([])
-        await until(lambda: not store.list_loaded())
+        assert not await store.require(stored)
 
     with_restartable(tmp_path, work)

@@ -7,7 +7,7 @@ import math
 import pytest
 
 from aurora_mysql.engine.options import EngineOptions
-from aurora_mysql.engine.rowstore import load_policy, loader
+from aurora_mysql.engine.rowstore import loader
 from tests.support.engine_world import until
 from tests.support.random_text import make_text
 from tests.support.restartable import with_restartable
@@ -18,20 +18,20 @@ WARNING = "'d.t' is served by DuckDB, because it doesn't fit in the row store: i
 
 @pytest.fixture(autouse=True)
 def small_limits(monkeypatch):
-    monkeypatch.setattr(load_policy, "LARGE_TABLE_ROWS", 100)
     monkeypatch.setattr(loader, "_LOAD_BYTES", 100_000)
-    monkeypatch.setattr(load_policy, "SMALL_TABLE_ROWS", 10)
+    monkeypatch.setattr(loader, "SMALL_TABLE_ROWS", 10)
 
 
 async def create_unloaded(instance, name, rows):
     """Create a large table of incompressible rows of 1 KB, which only DuckDB has."""
     await instance.run(f"CREATE TABLE {name} (id INT PRIMARY KEY, s BLOB)")
     stored = instance.get_stored(name)
-    stored.policy._retry_at_s = math.inf
+    stored.unload()
+    stored.retry._retry_at_s = math.inf
     values = (f"({n}, x'{make_text(n, 1800)}')" for n in range(rows))
     await instance.run(f"INSERT INTO {name} VALUES {', '.join(values)}")
     await instance.engine.checkpoint()
-    stored.policy.end_suspension()
+    stored.retry.end_suspension()
     return stored
 
 
@@ -53,7 +53,7 @@ def test_a_table_is_reported_until_a_later_load_succeeds(options, setting, tmp_p
         await until(lambda: store.warming.is_warm)
         await instance.run("DELETE FROM t WHERE id >= 200")
         await instance.engine.checkpoint()
-        stored.policy.end_suspension()
+        stored.retry.end_suspension()
         await until(lambda: stored.readable is not None and not store.loader.list_unfit())
         await instance.assert_stored()
 

@@ -19,6 +19,12 @@ from tests.support.engine_world import ITEMS, World, bootstrap, with_world
 OTHER = replace(ITEMS, id=2, name="other")
 
 
+async def load_tables(reader: Engine) -> None:
+    """Finish the loads, which also wait for the applier."""
+    for table in (ITEMS, OTHER):
+        assert await reader.row_store.require(reader.row_store.table(table.id))
+
+
 def test_view_opened_during_a_schema_change_reads_other_tables(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async def work(w: World) -> None:
         reader = await Engine.open(tmp_path / "reader", instance_id="reader", options=w.options, bootstrap=bootstrap)
@@ -26,6 +32,7 @@ def test_view_opened_during_a_schema_change_reads_other_tables(tmp_path: Path, m
             await w.create(OTHER)
             await w.put(ITEMS, (1, "a", 1))
             await reader.ingest(w.commits, w.commits[-1].lsn)
+            await load_tables(reader)
             begun: list[Transaction] = []
             wait = reader.apply_queue.wait
 
@@ -79,6 +86,7 @@ def test_view_that_is_pinned_only_after_later_schema_changes_arrive(
         try:
             await w.create(OTHER)
             await reader.ingest(w.commits, w.commits[-1].lsn)
+            await load_tables(reader)
             other = OTHER
             for number in range(4):
                 await w.put(ITEMS, (number, f"item {number}", 1))

@@ -13,7 +13,7 @@ import pyarrow as pa
 import pytest
 
 from aurora_mysql.catalog.model import Column, ColumnType
-from aurora_mysql.engine.transaction import run_reads
+from aurora_mysql.engine.transaction import row_reads, run_reads
 from aurora_mysql.engine.transaction.duckdb_calls import with_cursor
 from aurora_mysql.engine.transaction.locking import get_for_update, lock_keys
 from aurora_mysql.engine.transaction.queries import query_stream, run_query
@@ -232,10 +232,12 @@ def test_point_read_discards_a_concurrently_deleted_row(
         await w.engine.apply_queue.wait(w.engine.visible_lsn)
         rows = w.engine.row_store.table(1)
         assert rows is not None
-        if not is_loading:
+        if is_loading:
+            rows.unload()
+        else:
             rows.suspend("test")
         reader = w.begin(isolation="READ-COMMITTED")
-        target = (rows.layout, "convert") if is_loading else (w.engine.sorted_keys, "fetch")
+        target = (rows.layout, "convert") if is_loading else (row_reads, "fetch_all")
         plain, was_read, overtaken = getattr(*target), threading.Event(), threading.Event()
 
         def slow(*arguments: Any) -> Any:

@@ -12,6 +12,7 @@ import pytest
 
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.rows import large_overlay
+from aurora_mysql.engine.rowstore.loader import TableLoader
 from aurora_mysql.engine.rowstore.row_store import RowStore
 from aurora_mysql.engine.transaction import duckdb_calls, large_writes, write_input
 from aurora_mysql.sql.statements.row_writer import requests
@@ -268,6 +269,8 @@ def test_a_large_cascade_from_one_row_waits_for_the_row_store(session, monkeypat
         return False
 
     monkeypatch.setattr(RowStore, "load", refuse)
+    monkeypatch.setattr(RowStore, "_create_copy", lambda *_: None)
+    monkeypatch.setattr(TableLoader, "request", lambda *_: None)
     monkeypatch.setattr(requests, "require_in_row_store", lambda _, table: awaited.append(table.name) or refuse())
     query(session, "CREATE TABLE u (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES u (id) ON DELETE CASCADE)")
     query(session, "INSERT INTO u SELECT n, IF(n, 0, NULL) FROM n WHERE n < 20 ORDER BY n")
@@ -287,17 +290,11 @@ def test_all_transactions_share_the_limit(server, session):
     assert query(session, "SELECT COUNT(*), SUM(LENGTH(text)) FROM t WHERE id > 1") == [(8, 8 * MIB)]
 
 
-@pytest.mark.parametrize("is_stored", [True, False])
-def test_a_large_insert_runs_no_query_for_each_row(session, monkeypatch, is_stored):
-    async def refuse(*_, **__):
-        return False
-
-    for name in () if is_stored else ("require", "load"):
-        monkeypatch.setattr(RowStore, name, refuse)
+def test_a_large_insert_runs_no_query_for_each_row(session, monkeypatch):
     query(session, "CREATE TABLE u (id INT PRIMARY KEY, n INT UNIQUE, t BIGINT, FOREIGN KEY (t) REFERENCES t (id))")
     call_duckdb, calls = duckdb_calls.call_duckdb, []
     monkeypatch.setattr(duckdb_calls, "call_duckdb", lambda *arguments: calls.append(1) or call_duckdb(*arguments))
     for start in (0, 500):
         query(session, "INSERT IGNORE INTO u VALUES " + ",".join(f"({n}, {n}, 1)" for n in range(start, start + 1000)))
-    assert not calls if is_stored else 0 < len(calls) < 20
+    assert not calls
     assert query(session, "SELECT COUNT(*) FROM u") == [(1500,)]

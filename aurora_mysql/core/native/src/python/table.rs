@@ -315,11 +315,6 @@ impl Table {
     }
 
     #[getter]
-    fn has_long_rows(&self) -> bool {
-        self.table.has_long_rows()
-    }
-
-    #[getter]
     fn value_stats_version(&self) -> u64 {
         self.table.get_value_stats_version()
     }

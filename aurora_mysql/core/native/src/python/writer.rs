@@ -279,12 +279,6 @@ impl RowWriter {
         Ok(Self { statement, default: default.unbind(), progress, running: Mutex::default() })
     }
 
-    /// Returns a writer of the same statement, which can predict rows while this one is paused.
-    fn fork(&self, py: Python) -> Self {
-        let (statement, progress) = (self.statement.clone(), Progress::new(self.progress.start_time_us));
-        Self { statement, default: self.default.clone_ref(py), progress, running: Mutex::default() }
-    }
-
     #[pyo3(signature = (operation, rows, slice_s=None))]
     fn start<'py>(
         &mut self,

@@ -130,14 +130,11 @@ impl<'a> Writer<'a> {
         }
         require(self.progress.reach > Reach::UnchangedKeys, Declined::Constraint)?;
         self.open(child, None).await?;
-        let found = match self.progress.asks_for_children {
-            true => Err(Declined::NotInRowStore),
-            false => self.try_find(table, child, &key.lookup, values).await?,
-        };
-        let request = Request::FindChildren { call: key.lookup.call, depth, values, new_values };
-        let batch = match found {
+        let batch = match self.try_find(table, child, &key.lookup, values).await? {
             Ok(rows) => rows,
-            Err(reason) => self.look_up(request, table, reason).await?,
+            Err(reason) => {
+                self.ask(Request::FindChildren { call: key.lookup.call, depth, values }, table, reason).await?
+            }
         };
         let mut has_more = self.change_children(parent, number, batch, unfinished).await?;
         while has_more {

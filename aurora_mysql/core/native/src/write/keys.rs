@@ -162,23 +162,8 @@ impl<'a> Writer<'a> {
     ) -> Outcome<&'a [Row<'a>]> {
         match self.try_find(owner, table, lookup, values).await? {
             Ok(rows) => Ok(rows),
-            Err(reason) => self.look_up(Request::Find { call: lookup.call, values }, owner, reason).await,
+            Err(reason) => self.ask(Request::Find { call: lookup.call, values }, owner, reason).await,
         }
-    }
-
-    /// Has Python find rows, and returns them.
-    pub(super) async fn look_up(
-        &mut self,
-        request: Request<'_>,
-        owner: &Table,
-        reason: Declined,
-    ) -> Outcome<&'a [Row<'a>]> {
-        let found = self.ask(request, owner, reason).await?;
-        if self.is_cascading && !self.progress.asks_for_children {
-            self.progress.asks_for_children =
-                self.ask_for_value(Request::WantsChildren, self.table).await? == Value::Int(1);
-        }
-        Ok(found)
     }
 
     /// Returns what `find` does, or the reason why the row store can't answer.
@@ -241,7 +226,7 @@ impl<'a> Writer<'a> {
                 Ok(rows) => break rows,
                 Err(Declined::PageWait) => self.wait_for_pages().await?,
                 Err(reason) => {
-                    break self.look_up(Request::FindByKey { table_id: identity.id, key }, self.table, reason).await?;
+                    break self.ask(Request::FindByKey { table_id: identity.id, key }, self.table, reason).await?;
                 }
             }
         };

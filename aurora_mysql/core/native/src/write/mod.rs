@@ -15,7 +15,6 @@ mod insert;
 mod keys;
 pub mod operation;
 mod postgresql;
-mod prediction;
 pub mod progress;
 pub mod request;
 pub mod storage;
@@ -100,8 +99,6 @@ pub struct Writer<'a> {
     progress: &'a mut Progress,
     /// The decoded row that a new row starts from.
     initial: Option<Row<'a>>,
-    /// The writer changes a child row for a cascade.
-    is_cascading: bool,
     /// An input row with its encoding, which serves as the before-image if it is the row that a write replaces.
     pub encoded_input: (Row<'a>, &'a [u8]),
     /// Holds a row while it is encoded.
@@ -129,7 +126,6 @@ impl<'a> Writer<'a> {
             state,
             progress,
             initial: None,
-            is_cascading: false,
             encoded_input: (&[], &[]),
             buffer: Vec::new(),
         }
@@ -138,7 +134,7 @@ impl<'a> Writer<'a> {
     /// Returns a writer for a cascade, which keeps its values in another arena. The caller takes its work back.
     fn with_arena<'b>(&'b mut self, arena: &'b Bump) -> Writer<'b> {
         let mut writer = Writer::new(self.context, self.exchange, self.plan, self.literals, arena, self.progress);
-        (writer.state.work, writer.is_cascading) = (self.state.work, true);
+        writer.state.work = self.state.work;
         writer
     }
 

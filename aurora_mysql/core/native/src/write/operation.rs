@@ -33,10 +33,6 @@ pub enum Operation {
     RequireParents,
     /// Takes the number of a unique index, the label of a lock mode, and a row. Returns the row with the same values.
     Claim,
-    /// These return the indexed values of the rows that `Insert`, `InsertValues` and `Update` will probably write.
-    PredictInsert,
-    PredictInsertValues,
-    PredictUpdate,
 }
 
 impl Operation {
@@ -76,13 +72,6 @@ impl<'a> Writer<'a> {
                 let (new, old) = self.split_rows(row)?;
                 self.require_changed_parents(table, new, old, None).await?;
             }
-            Operation::PredictInsert => {
-                return self.predict_insert(std::slice::from_ref(&self.plan.rules.given), input).await.map(Some);
-            }
-            Operation::PredictInsertValues => {
-                return self.predict_insert(&self.plan.rules.new_rows, input).await.map(Some);
-            }
-            Operation::PredictUpdate => return self.predict_update(input).await.map(Some),
             Operation::Claim => {
                 let [number, Value::Text(label), row @ ..] = row else { return Err(Declined::Value.into()) };
                 let mode = Mode::ALL.into_iter().find(|one| one.label().as_bytes() == *label).ok_or(Declined::Value)?;

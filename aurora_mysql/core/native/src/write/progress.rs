@@ -37,8 +37,6 @@ pub struct Progress {
     pub(super) conversions: ConversionCache,
     /// The session records no further notes, so a value whose only effect is a note doesn't need Python.
     pub(super) drops_notes: bool,
-    /// Python searches for all children, because it predicts their lookups in tables that the row store lacks.
-    pub(super) asks_for_children: bool,
     /// The writes leave their foreign keys to later operations of another writer.
     pub postpones_keys: bool,
     pub reach: Reach,

@@ -33,18 +33,14 @@ pub enum Request<'r> {
 
     /// Returns the equality keys of the values of an index.
     Normalize { call: usize, values: Row<'r> },
-    /// Returns the value that a column would probably store, and reports no error.
-    PredictStored { position: usize, value: Value<'r> },
     /// Returns the newest rows that may have these values.
     Find { call: usize, values: Row<'r> },
     /// Returns the newest row with a primary key.
     FindByKey { table_id: TableId, key: Row<'r> },
     /// Returns the first batch of a row's children, at this depth of a cascade.
-    FindChildren { call: usize, depth: usize, values: Row<'r>, new_values: Row<'r> },
+    FindChildren { call: usize, depth: usize, values: Row<'r> },
     /// Returns the next batch of `FindChildren`.
     ReadChildren { depth: usize },
-    /// Returns 1 if Python must search for all children from now on.
-    WantsChildren,
     /// Reports an error if several rows have this key. Returns 1 if any key of the table has several rows.
     RequireSingleRow { key: Row<'r> },
     /// Returns 1 if the table has committed changes that the transaction's read view doesn't show.
@@ -126,14 +122,12 @@ impl Request<'_> {
                 build("fire", &[to_value(timing as usize), to_value(event as usize)], &[old, new])
             }
             Self::Normalize { call, values } => build("normalize", &[to_value(call)], &[values]),
-            Self::PredictStored { position, value } => build("predict_stored", &[to_value(position), value], &[]),
             Self::Find { call, values } => build("find", &[to_value(call)], &[values]),
             Self::FindByKey { table_id, key } => build("find_by_key", &[to_value(table_id.0)], &[key]),
-            Self::FindChildren { call, depth, values, new_values } => {
-                build("find_children", &[to_value(call), to_value(depth)], &[values, new_values])
+            Self::FindChildren { call, depth, values } => {
+                build("find_children", &[to_value(call), to_value(depth)], &[values])
             }
             Self::ReadChildren { depth } => build("read_children", &[to_value(depth)], &[]),
-            Self::WantsChildren => build("wants_children", &[], &[]),
             Self::RequireSingleRow { key } => build("require_single_row", &[], &[key]),
             Self::HasStaleView => build("has_stale_view", &[], &[]),
             Self::Store { call, at, position, number, row } => {

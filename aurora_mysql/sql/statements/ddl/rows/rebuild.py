@@ -19,7 +19,6 @@ from aurora_mysql.catalog.duckdb_schema import create_table_statements, drop_tab
 from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Index, Table
 from aurora_mysql.engine.change_log import NetRows
 from aurora_mysql.engine.rows.changes import insertion
-from aurora_mysql.engine.rowstore.load_policy import Coverage
 from aurora_mysql.engine.transaction.run_reads import select_for_runs
 from aurora_mysql.redo.record import Row, TableChange
 from aurora_mysql.sql.statements.ddl.altered_table import AlteredTable
@@ -155,10 +154,10 @@ class Validation:
         return self._run.engine.row_store.prepare_indexes(self.old, existing)
 
     async def save(self) -> None:
-        """Make the result of :meth:`start_warming` durable, if DuckDB has no index that could stand in for it."""
+        """Make the result of :meth:`start_warming` durable, if a restart would take long to repeat it."""
         row_store = self._run.engine.row_store
         has_built = bool(self._indexes) or self._get_storage() is not self.old
-        if has_built and row_store.get_coverage(self.old) is Coverage.SERVED:
+        if has_built and row_store.is_large(self.old):
             await row_store.saver.save(timeout_s=0)
 
     async def finish(self, table_id: int) -> Outcome:

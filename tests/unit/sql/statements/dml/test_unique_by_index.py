@@ -8,8 +8,9 @@ from typing import Any
 
 import pytest
 
-from aurora_mysql.engine.rowstore.load_policy import LoadPolicy
+from aurora_mysql.engine.rowstore.loader import TableLoader
 from aurora_mysql.engine.rowstore.lookup import ValueLookup
+from aurora_mysql.engine.rowstore.row_store import RowStore
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.executor.executor import Executor
@@ -91,7 +92,8 @@ def outcomes(path: Path, seed: int) -> list[Any]:
 @pytest.mark.parametrize("seed", mark_seeds(range(3), default=[0]))
 def test_index_uniqueness_checks_match_duckdb(seed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     found = outcomes(tmp_path / "index", seed)
-    monkeypatch.setattr(LoadPolicy, "should_load", lambda *_: False)
+    monkeypatch.setattr(TableLoader, "request", lambda *_: None)
+    monkeypatch.setattr(RowStore, "_create_copy", lambda *_: None)
     assert found == outcomes(tmp_path / "duckdb", seed)
 
 
