@@ -80,13 +80,18 @@ def format_row(row: tuple[Any, ...]) -> str:
     return text if text.isascii() else "".join(one if is_assigned(one) else ascii(one)[1:-1] for one in text)
 
 
+def summarize_rows(cluster: Cluster, name: str, endpoint: str = "cluster") -> tuple[int, str]:
+    """Return the number and a digest of a table's rows."""
+    lines = sorted(map(format_row, query_as(cluster, "admin", f"SELECT * FROM {quoted(name)}", endpoint=endpoint)))
+    return len(lines), hashlib.sha256("\n".join(lines).encode()).hexdigest()[:16]
+
+
 def assert_rows(cluster: Cluster, seen: dict[str, Any], endpoint: str) -> None:
     for name, (count, digest) in seen.items():
         if name in QUERIES:
             assert str(query_as(cluster, *QUERIES[name], endpoint=endpoint)[0][0]) == str(count), name
             continue
-        lines = sorted(map(format_row, query_as(cluster, "admin", f"SELECT * FROM {quoted(name)}", endpoint=endpoint)))
-        assert (len(lines), hashlib.sha256("\n".join(lines).encode()).hexdigest()[:16]) == (count, digest), name
+        assert summarize_rows(cluster, name, endpoint) == (count, digest), name
 
 
 def definition(cluster: Cluster, name: str) -> Any:

@@ -100,10 +100,14 @@ def _build_release(commit: str, scratch: Path) -> Path:
         pytest.skip("needs the repository's history: run git fetch --unshallow")
     source, target = scratch / "source", scratch / "target"
     source.mkdir()
+    subprocess.run(["tar", "-x", "--touch", "-C", source], input=archive.stdout, check=True)
+    if not (source / CRATE).exists():  # releases 0.1 and 0.2 have only Python
+        return source
     # Cargo compares modification times, so it would mistake one version's build for the other's. The release therefore
     # gets a copy of the compiled dependencies, and sources that are newer than that copy.
     shutil.copytree(CARGO_TARGET_DIR / "release", target / "release")
-    subprocess.run(["tar", "-x", "--touch", "-C", source], input=archive.stdout, check=True)
+    for path in source.rglob("*"):
+        path.touch()
     # Optimizing the crate would take minutes, and no test measures the release's speed.
     (source / ".cargo").mkdir()
     # The release's own way to handle panics would make Cargo compile all dependencies again.

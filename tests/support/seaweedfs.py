@@ -9,8 +9,9 @@ import signal
 import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
+from http.client import HTTPConnection
 from pathlib import Path
 
 from aurora_mysql.cluster.state.instance_list import free_port
@@ -28,6 +29,7 @@ class Seaweed:
     pid: int
     endpoint: str
     credentials: Path
+    master_port: int
 
     def medium(self, path: str) -> ChunkBackend:
         return ChunkBackend(f"s3://{BUCKET}/{path}", self.endpoint, "us-east-1", True, str(self.credentials))
@@ -43,6 +45,12 @@ class Seaweed:
             f'[chunk_store]\nurl = "{self.medium(path).url}"\nendpoint = "{self.endpoint}"\nregion = "us-east-1"\n'
             f'allow_http = true\ncredentials_file = "{self.credentials}"\nupload_interval_s = 1.0\n'
         )
+
+    def vacuum(self, timeout_s: float) -> None:
+        """Free the space of deleted objects, which the server does by itself only rarely. Raises OSError."""
+        with closing(HTTPConnection("127.0.0.1", self.master_port, timeout=timeout_s)) as master:
+            master.request("GET", "/vol/vacuum?garbageThreshold=0.3")
+            master.getresponse().read()
 
     @contextmanager
     def paused(self) -> Iterator[None]:
@@ -72,7 +80,8 @@ def run_seaweedfs(directory: Path) -> Iterator[Seaweed]:
         subprocess.Popen(command, cwd=directory, stdout=log, stderr=log) as server,
     ):
         try:
-            store = Seaweed(server.pid, f"http://127.0.0.1:{ports['s3.port']}", directory / "credentials")
+            endpoint = f"http://127.0.0.1:{ports['s3.port']}"
+            store = Seaweed(server.pid, endpoint, directory / "credentials", ports["master.port"])
             wait_for(lambda: b"Start Seaweed S3 API" in (directory / "log").read_bytes(), 90, "SeaweedFS", every_s=0.1)
             script = f"fs.configure -locationPrefix=/buckets/ -fsync -apply\ns3.bucket.create -name {BUCKET}\n"
             shell = [WEED, "shell", f"-master=127.0.0.1:{ports['master.port']}.{ports['master.port.grpc']}"]
