@@ -74,14 +74,16 @@ class Checkpointer:
         if self._failures >= _MAX_FAILURES:
             return 0
         if (runs := self._runs) is not None and runs.is_required:
-            if self._engine.copy_keeper.list_unverified():
+            if self._engine.row_store.list_unverified():
                 return 0
             return 1 if self._engine.row_store.file.run_bytes <= SMALL_FILE_BYTES else 2 + runs.own_lsn
         return 1 if self._file.size() <= SMALL_FILE_BYTES else 2 + self._file.base_lsn
 
     def describe_problem(self) -> str:
         """Say what keeps this instance's runs out of checkpoints until an operator acts, or return an empty string."""
-        return self._engine.copy_keeper.describe_difference() or ("" if self._runs is None else self._runs.shortage)
+        if name := self._engine.copy_keeper.differing:
+            return f"the columnar copy and the runs of {name} differ"
+        return "" if self._runs is None else self._runs.shortage
 
     async def take(self, *, needs_proof: bool = False) -> Lsn:
         """Publish a checkpoint at the visible LSN, unless a complete one exists already.

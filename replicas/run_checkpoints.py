@@ -49,7 +49,14 @@ class RunCheckpoints:
         """Return True if the next checkpoint must be of this kind, or can be the first one. Raises StorageError."""
         engine = self._engine
         await engine.copy_keeper.find_run_checkpoint(self._store)
-        return self.is_required or (engine.copy_keeper.is_ready and not engine.row_store.exporter.list_missing())
+        if self.is_required:
+            return True
+        store = engine.row_store
+        for table in (missing := store.exporter.list_missing()):
+            if (stored := store.table(table.id)) is not None and store.loader.needs_repair(stored):
+                text = "the checkpoints stay DuckDB files for now: %r has crashed or has duplicate keys"
+                log.warning(text, f"{table.database}.{table.name}")
+        return engine.copy_keeper.is_ready and not missing
 
     async def export(self) -> tuple[Export, AppliedState]:
         """Return the runs, and the rest of a state that is no older. Raises StorageError."""
@@ -59,8 +66,7 @@ class RunCheckpoints:
             file.store.advance(*file.position)
         if (export := await self._engine.row_store.exporter.export(_EXPORT_WAIT_S)) is None:
             raise CheckpointBlockedError("the row store doesn't have all tables")
-        # A table that was loaded during the wait has not been compared.
-        if self._engine.copy_keeper.list_unverified():
+        if not export.is_verified:  # a table was loaded during the wait
             raise CheckpointBlockedError("the runs of a table have not been compared with its columnar copy yet")
         return export, await self._engine.describe_state()
 
@@ -118,7 +124,7 @@ class RunCheckpoints:
             check()
         self._shared.upload(export.store, export.files)
         root, size_bytes = base64.b64encode(export.root).decode(), sum([one.size_bytes for one in export.files])
-        return SharedRuns(root, parts, redo, export.indexed_tables, has_all_tables=True, size_bytes=size_bytes)
+        return SharedRuns(root, parts, redo, has_all_tables=True, size_bytes=size_bytes)
 
     def record_checkpoint(self, checkpoint: Checkpoint) -> None:
         self._shared.record_checkpoint(checkpoint.lsn, is_own=True)

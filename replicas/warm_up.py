@@ -115,7 +115,7 @@ class WarmUp:
         """Open the tables that nothing but a checkpoint has, and return whether there were any."""
         row_store = self._engine.row_store
         await row_store.wait_until_caught_up()
-        if not row_store.lacks_uncopied_tables():
+        if not (self._shared.is_required and row_store.lacks_uncopied_tables()):
             return False
         began_s, lsn = time.monotonic(), None
         try:

@@ -57,14 +57,13 @@ class CopyKeeper:
     """Belongs to the event loop, and changes one copy at a time.
 
     Attributes:
+        differing: the name of a table whose two forms have differed, while that keeps its runs out of checkpoints.
         get_pinned: returns the value of `aurora_pinned_tables`.
     """
 
     def __init__(self, engine: EngineState, applier: Applier) -> None:
         self._engine, self._applier, self._copies = engine, applier, engine.columnar_copies
-        self._unverified = engine.row_store.unverified
-        #: The storage name and the name of the last table whose two forms have differed.
-        self._differing = "", ""
+        self.differing = ""
         self.get_pinned: Callable[[], str] = str
         #: That of the last transaction.
         self._session = NoSession()
@@ -108,26 +107,21 @@ class CopyKeeper:
     def is_ready(self) -> bool:
         """True if the cluster may take a checkpoint of runs, and the loaded tables have been compared."""
         store = self._engine.row_store
-        return store.file.holds_all and store.has_recent_redo and not self.list_unverified()
+        return store.file.holds_all and store.has_recent_redo and not store.list_unverified()
 
-    def list_unverified(self) -> set[str]:
-        """Return the storage names of the tables that keep this instance's runs out of a checkpoint."""
-        tables = self._engine.catalog.tables_by_id.values() if self._unverified.names else ()
-        # A crashed table can't be compared. It must not stop the checkpoints of a cluster that has no other kind.
-        ignored = self._engine.crashed if self._copies.may_drop else ()
-        return {table.storage_name for table in tables if table.id not in ignored} & self._unverified.names
-
-    def describe_difference(self) -> str:
-        """Name a table whose two forms differ, or return an empty string. Any thread may call this."""
-        storage_name, name = self._differing
-        return f"the columnar copy and the runs of {name} differ" if storage_name in self._unverified.names else ""
+    async def record_difference(self, table: Table) -> None:
+        """Keep the table's runs out of checkpoints until a comparison succeeds, also after a restart."""
+        store = self._engine.row_store
+        if (stored := store.table(table.id)) is not None and stored.copy is not None:
+            stored.copy.is_verified, self.differing = False, _name(table)
+            await store.saver.save(timeout_s=0)
 
     async def verify_tables(self) -> None:
         """Compare the unverified tables now. Raises CheckpointBlockedError if one of them remains unverified."""
-        if self.list_unverified():
+        if self._engine.row_store.list_unverified():
             async with self._lock:
                 await self._compare_unverified()
-            if self.list_unverified():
+            if self._engine.row_store.list_unverified():
                 raise CheckpointBlockedError("the runs of a table can't be compared with its columnar copy, or differ")
 
     def wants_checkpoint(self) -> bool:
@@ -175,17 +169,18 @@ class CopyKeeper:
         }
 
     async def _compare_unverified(self) -> None:
-        engine = self._engine
+        store = self._engine.row_store
         # The redo of an earlier release could still make the two forms differ.
-        if not (self._unverified.names and engine.row_store.file.holds_all and engine.row_store.has_recent_redo):
-            return
-        names = {table.storage_name for table in engine.catalog.tables_by_id.values()}
-        self._unverified.discard(self._unverified.names - (names - engine.column_store.uncopied.keys()))
-        for name, table in self._list_tables().items():
-            stored = engine.row_store.table(table.id)
-            is_due = name in self._unverified.names and time.monotonic() >= self._copies.get_use(table).retry_at_s
-            if is_due and stored is not None and stored.is_loaded:
+        unverified = store.list_unverified() if store.file.holds_all and store.has_recent_redo else []
+        tables = self._list_tables() if unverified else {}
+        for stored in unverified:
+            table = stored.keys.table
+            if not store.loader.has_source(stored):
+                stored.unload()  # the table has crashed, so only a checkpoint can have its rows
+            elif tables.get(table.storage_name) is table and time.monotonic() >= self._copies.get_use(table).retry_at_s:
                 await self._has_equal_rows(table)
+        if self.differing and self.differing not in [_name(one.keys.table) for one in store.list_unverified()]:
+            self.differing = ""
 
     async def _follow_policy(self) -> None:
         copies, now_s, tables = self._copies, time.monotonic(), self._list_tables()
@@ -241,13 +236,18 @@ class CopyKeeper:
         if table.id in self._engine.irregular_values.unscanned:
             return False
         # A table that outgrows the disk would keep growing during the comparison.
-        is_trusted = reason is Absence.NO_ROOM and table.storage_name not in self._unverified.names
+        is_trusted = reason is Absence.NO_ROOM and self._is_verified(table)
         if not ((is_trusted or await self._has_equal_rows(table)) and self._serves_all_views(table)):
             return False
         self._copies.changing.add(table.storage_name)
         self._copies.get_use(table).record_drop(reason)
         self._leaving[table.storage_name] = table
         return True
+
+    def _is_verified(self, table: Table) -> bool:
+        stored = self._engine.row_store.table(table.id)
+        is_current = stored is not None and stored.keys.table is table and stored.is_loaded
+        return stored is not None and is_current and stored.copy is not None and stored.copy.is_verified
 
     def _serves_all_views(self, table: Table) -> bool:
         engine = self._engine
@@ -259,9 +259,7 @@ class CopyKeeper:
         engine, copies = self._engine, self._copies
         copies.forget_ended({one.id for one in engine.native.core.list_transactions()})
         for name, table in list(self._leaving.items()):
-            stored = engine.row_store.table(table.id)
-            is_current = stored is not None and stored.keys.table is table and stored.is_loaded
-            use = copies.get_use(table)
+            is_current, use = self._is_verified(table), copies.get_use(table)
             if use.absence is Absence.WRITTEN and use.is_wanted(self._applier.indexes.rows.get(name, 0)):
                 use.record_build()  # a scan has come in time
             elif is_current and name in copies.readers:
@@ -296,8 +294,8 @@ class CopyKeeper:
                 for uses_copy in (True, False):
                     tx.forced_columnar_copy, scans = uses_copy, tx.run_scans
                     sums.append((await run_query(tx, sql, tables=[table])).rows)
-                if tx.run_scans == scans:
-                    return False  # the copy has stood in for the runs
+                    if uses_copy != (tx.run_scans == scans):
+                        return False  # one form has stood in for the other
         except _ERRORS as error:
             log.info("the columnar copy of %s is compared with its runs later: %s", _name(table), type(error).__name__)
             use.retry_at_s = time.monotonic() + _RETRY_S
@@ -305,14 +303,10 @@ class CopyKeeper:
         if sums[0] != sums[1]:
             log.error("the columnar copy and the runs of %s differ: run CHECK TABLE ... EXTENDED", _name(table))
             use.retry_at_s = time.monotonic() + _RETRY_AFTER_DIFFERENCE_S
-            self._unverified.add([table.storage_name])
-            self._differing = table.storage_name, _name(table)
+            await self.record_difference(table)
             return False
-        if (stored := self._engine.row_store.table(table.id)) is None or stored.copy is not source.copy:
-            return False  # the table has been altered or loaded again
-        self._unverified.discard([table.storage_name])
-        self._differing = ("", "") if self._differing[0] == table.storage_name else self._differing
-        return True
+        source.copy.is_verified = True
+        return self._is_verified(table)  # it may have been altered or loaded again meanwhile
 
     async def _yield_to_waiters(self, tx: Transaction) -> None:
         """End the transaction's query once a schema change waits for its metadata lock, and others behind that."""

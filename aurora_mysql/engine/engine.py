@@ -171,6 +171,7 @@ class Engine:
             list_snapshots=lambda lsn: [one[1] for one in self.native.core.list_views_before(lsn)],
             on_readable=self._publish_table,
             take_native_hits=self.native.core.take_hits,
+            is_crashed=lambda table_id: table_id in self._applier.crashed.ids,
         )
         self.run_scans = RunScans(options.duckdb_threads)
         self.backpressure = Backpressure(self.apply_queue, self.row_store, self.throttle)
@@ -508,7 +509,7 @@ class Engine:
 
     async def checkpoint_for_shutdown(self) -> None:
         """Try to checkpoint and to save the row store before :meth:`close`, so that a start replays little redo."""
-        await self.row_store.save_for_shutdown()
+        await self.row_store.saver.save_for_shutdown()
         try:
             await self.checkpoint()
         except CheckpointBlockedError as error:

@@ -53,7 +53,7 @@ async def find_mismatched_keys(engine: Engine, ctx: ClientSession, table: Table)
         try:
             keys = await _compare(engine.begin(ctx, isolation="REPEATABLE-READ"), stored)
             if keys:
-                engine.row_store.unverified.add([table.storage_name])
+                await engine.copy_keeper.record_difference(table)
             return keys
         except NotComparedError:
             if attempt == _ATTEMPTS:

@@ -39,7 +39,7 @@ class ChunkUnavailableError(StorageError):
 
 
 class CheckpointBlockedError(StorageError):
-    """The DuckDB file can't be checkpointed yet, because an older transaction is open or the disk is full."""
+    """No checkpoint is possible yet: an older transaction is open, the disk is full, or the runs are not ready."""
 
 
 class DamagedFileError(StorageError):

@@ -26,7 +26,7 @@ class Candidate:
     tier: int
     lag_ms: float = 0.0
     is_warm: bool = True
-    #: False while its row store lacks large tables, which is much worse than a catch-up or an index build.
+    #: False while its row store lacks tables, which is much worse than a catch-up or an index build.
     has_tables: bool = True
 
 

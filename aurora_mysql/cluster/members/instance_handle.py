@@ -97,7 +97,7 @@ class InstanceHandle:
 
     @property
     def has_tables(self) -> bool:
-        """True unless its row store lacks large tables."""
+        """True unless its row store lacks tables."""
         return bool(self.heartbeat.get("has_tables", True))
 
     @property

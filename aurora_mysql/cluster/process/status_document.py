@@ -98,8 +98,9 @@ class InstanceStatus(InstanceSummary, total=False):
     checkpoint_hold: None
     #: What keeps its logs from being written, retained or exported.
     log_problems: Sequence[str]
-    #: What keeps its PostgreSQL endpoint from serving every database.
+    #: What keeps its runs out of checkpoints.
     checkpoint_problem: str | None
+    #: What keeps its PostgreSQL endpoint from serving every database.
     postgresql_problems: Sequence[str]
     discarded: Sequence[DiscardedDocument]
     memory: dict[str, int] | None

@@ -60,18 +60,29 @@ class _UnreadableRedoError(StorageError):
 
 
 class CatchUp:
-    """Belongs to the event loop. `position` is the LSN and the time of the engine's last commit."""
+    """Belongs to the event loop. `position` is the LSN and the time of the engine's last commit.
+
+    Unless it `has_recent_redo`, a table that the redo creates must be compared with its columnar copy.
+    """
 
     def __init__(
-        self, saved: SavedState, redo: RedoSource, position: tuple[Lsn, int], file: StoreFile, workers: Workers
+        self,
+        saved: SavedState,
+        redo: RedoSource,
+        position: tuple[Lsn, int],
+        file: StoreFile,
+        workers: Workers,
+        *,
+        has_recent_redo: bool,
     ) -> None:
+        self._has_recent_redo = has_recent_redo
         self._saved, self._redo, self._workers, self._first_live_lsn = saved, redo, workers, position[0] + 1
         self._file, self._failed_reads = file, 0
         self._is_proved = saved.is_shared or (saved.lsn, saved.commit_time_us) == position
         self._tables: dict[int, _Behind] = {}
         for one in saved.tables:
             copy = TableCopy(file, workers, saved.store, one.native, one.layout, one.rows)
-            copy.changed_lsn = one.changed_lsn
+            copy.changed_lsn, copy.is_verified = one.changed_lsn, one.is_verified
             if one.rewrite is not None:
                 copy.add_redefinition(max(saved.lsn, one.next_lsn - 1), one.rewrite)
             self._tables[one.layout.table.id] = _Behind(copy, one.next_lsn)
@@ -226,6 +237,7 @@ class CatchUp:
             if table.id not in self._tables:
                 layout = StoreLayout(TableKeys(table))
                 copy = TableCopy.create_empty(self._file, self._workers, self._saved.store, layout, lsn)
+                copy.is_verified = self._has_recent_redo or table.storage_name in self._workers.column_store.uncopied
                 new[table.id] = _Behind(copy, lsn)
                 self.storage_names.add(table.storage_name)
         # The other copies of such a storage would miss its later rows.

@@ -21,7 +21,6 @@ from aurora_mysql.engine.rowstore.pauses import Pauses
 from aurora_mysql.engine.rowstore.store_file import StoreFile
 from aurora_mysql.engine.rowstore.table_copy import SMALL_TABLE_ROWS, STORE_ERRORS, TableCopy, count_rows
 from aurora_mysql.engine.rowstore.table_rows import TableRows
-from aurora_mysql.engine.rowstore.unverified_tables import UnverifiedTables
 from aurora_mysql.engine.rowstore.value_sizes import estimate_text_bytes, measure_largest_row
 from aurora_mysql.engine.rowstore.workers import Workers
 from aurora_mysql.util.lsn import Lsn
@@ -47,9 +46,9 @@ class TableLoader:
         workers: Workers,
         apply_queue: ApplyQueue,
         get_changed_lsn: Callable[[int], Lsn],
-        unverified: UnverifiedTables,
+        is_crashed: Callable[[int], bool],
     ) -> None:
-        self._unverified = unverified
+        self._is_crashed = is_crashed
         self._file, self._workers, self._column_store = file, workers, workers.column_store
         self._apply_queue, self._get_changed_lsn = apply_queue, get_changed_lsn
         #: Cleared while a checkpoint may bring the tables.
@@ -77,8 +76,13 @@ class TableLoader:
         return is_absent and not self.allows_loads.is_set() and self.has_source(stored)
 
     def has_source(self, stored: TableRows) -> bool:
-        """Return False for a table without a columnar copy, which only a checkpoint can bring."""
-        return stored.keys.table.storage_name not in self._column_store.uncopied
+        """Return False if only a checkpoint can bring the table: it has no columnar copy, or that lacks commits."""
+        table = stored.keys.table
+        return table.storage_name not in self._column_store.uncopied and not self._is_crashed(table.id)
+
+    def needs_repair(self, stored: TableRows) -> bool:
+        """Return True for a table that is crashed or has duplicate keys."""
+        return bool(stored.duplicates) or self._is_crashed(stored.keys.table.id)
 
     def request(self, stored: TableRows) -> None:
         """Start loading a table that is not in the store, unless that has failed lately."""
@@ -123,6 +127,7 @@ class TableLoader:
             store.advance(*self._file.position)
             native = store.create_table(stored.layout.schema)
             copy = TableCopy(self._file, self._workers, store, native, stored.layout, count)
+            copy.is_verified = False
             stored.attach(copy)
             rows, horizon_lsn = 0, self._file.get_horizon_lsn()
             for lsn, change in stored.unapplied.list_changes():
@@ -134,7 +139,6 @@ class TableLoader:
             await self._fill(stored, store, native, count)
             self._file.schedule_flush()
             copy.changed_lsn = self._get_changed_lsn(table.id)
-            self._unverified.add([table.storage_name])
             copy.complete(copy.changed_lsn)
             self.exceeded_limits.pop(stored, None)
 

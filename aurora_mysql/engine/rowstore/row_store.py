@@ -35,7 +35,6 @@ from aurora_mysql.engine.rowstore.succession import list_forked_names, list_new_
 from aurora_mysql.engine.rowstore.table_changes import TableChanges
 from aurora_mysql.engine.rowstore.table_copy import SMALL_TABLE_ROWS, TableCopy, count_rows, estimate_growth
 from aurora_mysql.engine.rowstore.table_rows import MAX_WAIT_S, TableRows
-from aurora_mysql.engine.rowstore.unverified_tables import UnverifiedTables
 from aurora_mysql.engine.rowstore.warming import Warming
 from aurora_mysql.engine.rowstore.workers import Workers
 from aurora_mysql.engine.time_slice import wait_unless_killed
@@ -79,6 +78,7 @@ class RowStore:
         list_snapshots: Callable[[Lsn], list[Lsn]],
         on_readable: Callable[[int, Table | None], None],
         take_native_hits: Callable[[], dict[int, int]],
+        is_crashed: Callable[[int], bool],
     ) -> None:
         self._on_readable, self._take_native_hits = on_readable, take_native_hits
         self._keys_of, self._get_horizon_lsn = keys_of, get_horizon_lsn
@@ -92,11 +92,10 @@ class RowStore:
         self._workers = Workers(executor, column_store)
         self.changes = TableChanges(get_horizon_lsn, collector.collect)
         self._tables: dict[int, TableRows] = {}
-        self.unverified = UnverifiedTables(directory if redo else None)
         #: Further commits come from the present writer, or follow a checkpoint of runs. Older redo may have duplicate
         #: keys or copy rows by SQL, so the tables that it creates are loaded from DuckDB.
         self.has_recent_redo = False
-        self.loader = TableLoader(self.file, self._workers, apply_queue, self.changes.changed_lsn, self.unverified)
+        self.loader = TableLoader(self.file, self._workers, apply_queue, self.changes.changed_lsn, is_crashed)
         self.warming = Warming(self.loader, self._tables, self.table, self._estimate_rows)
         self.saver = Saver(self.file, self._workers, redo.volume_id if redo else "", self._list_saveable)
         self.exporter = Exporter(self._tables, self.warming, self.saver, collector, get_catalog)
@@ -137,9 +136,17 @@ class RowStore:
         return self._sizes[table.storage_name] > SMALL_TABLE_ROWS
 
     def lacks_uncopied_tables(self) -> bool:
-        """Return True if a table is neither in the store nor in DuckDB."""
-        uncopied = self._workers.column_store.uncopied
-        return bool(uncopied) and any(table.storage_name in uncopied for table in self.exporter.list_missing())
+        """Return True if the store lacks a table that it can't load from DuckDB."""
+        missing = filter(None, (self.table(table.id) for table in self.exporter.list_missing()))
+        return not all(map(self.loader.has_source, missing))
+
+    def list_unverified(self) -> list[TableRows]:
+        """Return the tables that must be compared with their columnar copies before a checkpoint gets them.
+
+        Any thread may call this.
+        """
+        tables = list(self._tables.values())
+        return [one for one in tables if (copy := one.copy) is not None and copy.is_complete and not copy.is_verified]
 
     def _estimate_rows(self, stored: TableRows) -> int:
         return self._sizes[stored.keys.table.storage_name]
@@ -156,7 +163,7 @@ class RowStore:
                 saved = await self._workers.run(open_saved_state, self.file, self.file.path, redo.volume_id)
                 self.file.adopt(saved.store)
                 if saved.tables:
-                    self._start_catch_up(saved, redo, replaces=False)
+                    self._start_catch_up(saved, redo, replaces=False, is_recent=self.has_recent_redo)
                 else:
                     self.file.discard()
         except (StoreError, OSError) as error:
@@ -181,7 +188,7 @@ class RowStore:
         if store is not self.file.store:
             raise StorageError("the row store was discarded meanwhile")
         store.advance(*self.file.position)
-        await asyncio.wait((task := self._start_catch_up(saved, redo, replaces=replaces),))
+        await asyncio.wait((task := self._start_catch_up(saved, redo, replaces=replaces, is_recent=root is not None),))
         if failure := "the row store was discarded" if task.cancelled() else task.result():
             raise StorageError(f"it can't catch up: {failure}")
 
@@ -192,10 +199,12 @@ class RowStore:
     async def list_hot_keys(self) -> HotKeys:
         return await self._workers.run(list_hot_keys, self.list_tables())
 
-    def _start_catch_up(self, saved: SavedState, redo: RedoSource, *, replaces: bool) -> asyncio.Task[str | None]:
+    def _start_catch_up(
+        self, saved: SavedState, redo: RedoSource, *, replaces: bool, is_recent: bool
+    ) -> asyncio.Task[str | None]:
         assert self._catch_up is None
         self._catch_up_awaited_s = None
-        catch_up = CatchUp(saved, redo, self.file.position, self.file, self._workers)
+        catch_up = CatchUp(saved, redo, self.file.position, self.file, self._workers, has_recent_redo=is_recent)
         self._catch_up = catch_up, self._workers.start(self._run_catch_up(catch_up, saved, replaces=replaces))
         if not replaces:
             self.warming.pause(catch_up.measure_share)
@@ -216,15 +225,11 @@ class RowStore:
 
     async def _run_catch_up(self, catch_up: CatchUp, saved: SavedState, *, replaces: bool) -> str | None:
         """Return the reason for a failure."""
-        began_s, has_recent_redo = time.monotonic(), self.has_recent_redo
-        verified = set(catch_up.storage_names) if self.unverified.is_marked else set()
+        began_s = time.monotonic()
         try:
             copies = await catch_up.run(lambda: self.changes.schema_lsn >= self._installed_schema_lsn)
-            if not saved.is_shared and not (has_recent_redo and self.unverified.is_marked):
-                self.unverified.add(catch_up.storage_names - verified - self._workers.column_store.uncopied.keys())
             for copy in copies:
-                if self._adopt(copy, saved.lsn, replaces=replaces) and saved.is_shared and saved.lsn:
-                    self.unverified.discard([copy.layout.table.storage_name])
+                self._adopt(copy, saved.lsn, replaces=replaces)
             # A refresh collects, so every copy must have its owner first.
             for rows in list(self._tables.values()):
                 rows.refresh()
@@ -242,23 +247,23 @@ class RowStore:
             self.warming.resume()
         return None
 
-    def _adopt(self, copy: TableCopy, min_lsn: Lsn, *, replaces: bool) -> bool:
-        """Give a copy to its table, or drop it and return False."""
+    def _adopt(self, copy: TableCopy, min_lsn: Lsn, *, replaces: bool) -> None:
         stored = self.table(copy.layout.table.id)
-        if stored is None or stored.keys.table != copy.layout.table:
+        # Nothing can verify a table without a columnar copy, so a checkpoint must replace it.
+        is_usable = stored is not None and (copy.is_verified or self.loader.has_source(stored))
+        if stored is None or stored.keys.table != copy.layout.table or not is_usable:
             copy.drop()
-            return False
+            return
         if replaces and stored.copy is not None and stored.copy.may_yield_to(copy):
             stored.unload()
         if stored.copy or stored.loading:
             copy.drop()
-            return False
+            return
         self.loader.exceeded_limits.pop(stored, None)
         copy.complete(min_lsn)
         if self.redo is not None:
             copy.start_prefetch()
         stored.attach(copy)
-        return True
 
     def mark_current(self) -> None:
         """Record that the engine has every commit that an earlier process may have had."""
@@ -312,15 +317,6 @@ class RowStore:
                     self.file.discard()  # the file would keep most of its size
             else:
                 await self.saver.save(SAVE_INTERVAL_S)
-                self._record_save()
-
-    def _record_save(self) -> None:
-        if self._catch_up is None:  # its tables are not among the unverified ones yet
-            self.unverified.record_save()
-
-    async def save_for_shutdown(self) -> None:
-        await self.saver.save_for_shutdown()
-        self._record_save()
 
     async def _count_regularly(self) -> None:
         while True:
@@ -574,9 +570,7 @@ class RowStore:
 
     def _record_bulk_change(self, stored: TableRows, commit: Commit) -> None:
         stored.bulk_lsn = commit.lsn
-        if stored.keys.table.is_rebuild:
-            return  # ALTER TABLE decides about the load.
-        if stored.duplicates:
+        if stored.duplicates and stored.is_searchable:
             stored.duplicates, stored.duplicates_searched = {}, False
 
     def applied(self, batches: Sequence[CommitBatch]) -> None:

@@ -1,4 +1,4 @@
-"""Saves the row store, exports its large tables for a checkpoint, and opens both kinds of state."""
+"""Saves the row store, exports its tables for a checkpoint, and opens both kinds of state."""
 
 from __future__ import annotations
 
@@ -37,6 +37,8 @@ log = logging.getLogger(__name__)
 
 #: A save that a schema change has prevented is repeated after this time.
 _RETRY_S = 0.05
+#: Ends the note of a table that is not verified. No checkpoint has such a table.
+_UNVERIFIED = "unverified"
 _REPEATED_WORK = {False: "indexes are built", True: "rows are stored"}
 
 
@@ -49,6 +51,7 @@ class OpenedTable:
     next_lsn: Lsn
     rows: int
     changed_lsn: Lsn
+    is_verified: bool
     rewrite: Redefinition | None = None
 
 
@@ -73,22 +76,14 @@ class SavedState:
 
 @dataclass(frozen=True, slots=True)
 class Export:
-    """The files of some tables, which have every commit before `next_lsn`, and none after `last_lsn`.
-
-    `indexed_tables` is the result of :func:`count_indexed` for those tables.
-    """
+    """The files of some tables, which have every commit before `next_lsn`, and none after `last_lsn`."""
 
     store: Store
     root: bytes
     files: Sequence[RunFile]
     next_lsn: Lsn
     last_lsn: Lsn
-    indexed_tables: int = 0
-
-
-def count_indexed(copies: Sequence[TableCopy]) -> int:
-    """Return the number of tables whose indexes are all built."""
-    return sum([not copy.native.has_unbuilt_indexes for copy in copies])
+    is_verified: bool
 
 
 def open_saved_state(file: StoreFile, path: Path, volume_id: str) -> SavedState:
@@ -132,6 +127,8 @@ def _open_table(store: Store, saved: SavedTable) -> OpenedTable | None:
         (table,) = filter(None, decode_delta(msgpack.unpackb(description)[0]).tables.values())
     except (StorageError, ValueError) as error:
         raise StoreError(f"another release has saved its tables: {error}") from None
+    if not (is_verified := _UNVERIFIED not in prepared):
+        prepared.remove(_UNVERIFIED)
     layout = StoreLayout(TableKeys(table), [Index("", tuple(map(IndexPart, columns))) for columns in prepared])
     (_, kinds, saved_names), width = msgpack.unpackb(description), len(table.columns)
     name = f"{table.database}.{table.name}"
@@ -143,11 +140,12 @@ def _open_table(store: Store, saved: SavedTable) -> OpenedTable | None:
         log.info("this release has other keys for %r, so its %s again", name, _REPEATED_WORK[plan.rewrites])
     native = store.open_table(saved, layout.schema, plan.indexes)
     rewrite = replace(plan, indexes=list(range(1, len(layout.indexes)))) if plan.rewrites else None
-    return OpenedTable(native, layout, next_lsn, rows, changed_lsn, rewrite)
+    return OpenedTable(native, layout, next_lsn, rows, changed_lsn, is_verified, rewrite)
 
 
 def _capture(copy: TableCopy, installed_lsn: Lsn) -> OpenedTable:
-    return OpenedTable(copy.native, copy.layout, copy.waiting_lsn or installed_lsn + 1, copy.rows, copy.changed_lsn)
+    next_lsn = copy.waiting_lsn or installed_lsn + 1
+    return OpenedTable(copy.native, copy.layout, next_lsn, copy.rows, copy.changed_lsn, copy.is_verified)
 
 
 def _describe(layout: StoreLayout) -> bytes:
@@ -221,12 +219,13 @@ class Saver:
         if store is None or listed is None:
             return None
         tables = [_capture(copy, listed[1]) for copy in copies]
-        next_lsn, indexed = min([one.next_lsn for one in tables], default=listed[1] + 1), count_indexed(copies)
+        next_lsn = min([one.next_lsn for one in tables], default=listed[1] + 1)
+        is_verified = all([one.is_verified for one in tables])
 
         def export() -> Export | None:
             notes = [(table.native, self._make_note(table)) for table in tables]
             found = self._file.write(store, lambda: store.export(notes))
-            return None if found is None else Export(store, *found, next_lsn, store.get_position()[0], indexed)
+            return None if found is None else Export(store, *found, next_lsn, store.get_position()[0], is_verified)
 
         try:
             return await self._workers.run(export)
@@ -244,7 +243,7 @@ class Saver:
 
     def _summarize(self) -> object:
         copies, lsn = self._list_copies() or ([], None)
-        tables = [(id(copy.native), copy.waiting_lsn, copy.native.has_unbuilt_indexes) for copy in copies]
+        tables = [(id(one.native), one.waiting_lsn, one.native.has_unbuilt_indexes, one.is_verified) for one in copies]
         return lsn, tables, self._file.store and self._file.store.merge_steps
 
     async def _try_save(self, store: Store, *, spares_disk: bool) -> bool:
@@ -265,7 +264,8 @@ class Saver:
         layout = table.layout
         if layout not in self._descriptions:
             self._descriptions[layout] = _describe(layout)
-        prepared = [index.columns for index in layout.more_indexes]
+        prepared: list[object] = [index.columns for index in layout.more_indexes]
+        prepared += [] if table.is_verified else [_UNVERIFIED]
         note: bytes = msgpack.packb(
             [table.next_lsn, table.rows, table.changed_lsn, self._descriptions[layout], *prepared]
         )

@@ -77,6 +77,8 @@ class TableCopy:
         last_layout: the definition after the changes that still wait.
         rows: an estimate of the table's size.
         changed_lsn: the last commit that has changed the rows, or an LSN at which they were known to be current.
+        is_verified: False from a load, a replay of old redo or a difference until a comparison with the columnar copy.
+            The sums of hashes can't show that the rows were right when they entered the runs.
         recorded_values: the table's id and the version of its value statistics, when a scan last passed those on.
         on_idle: called when no change waits any more.
         on_failure: called with the error that has made the copy useless.
@@ -90,6 +92,7 @@ class TableCopy:
         self.on_idle: Callable[[], None] = lambda: None
         self.on_failure: Callable[[Exception], None] = lambda _: None
         self.is_complete = self.is_dropped = False
+        self.is_verified = True
         self.recorded_values: tuple[int, int] | None = None
         self._backlog: deque[tuple[Lsn, TableChange | Redefinition]] = deque()
         self._backlog_rows = 0
@@ -173,6 +176,7 @@ class TableCopy:
         native = self.native.redefine(self.layout.schema, columns, indexes, None, lsn, snapshots, is_fork=True)
         fork = TableCopy(self._file, self._workers, self.store, native, self.layout, self.rows)
         fork.is_complete, fork.changed_lsn, fork._defined_lsn = self.is_complete, self.changed_lsn, lsn
+        fork.is_verified = self.is_verified
         return fork
 
     def _list_old_snapshots(self, lsn: Lsn) -> list[Lsn]:

@@ -121,7 +121,7 @@ class Warming:
         now_s, missing = time.monotonic(), self._list_missing()
         for stored in missing:
             self._loader.request(stored)
-        expected = [one for one in missing if not one.duplicates and not one.retry.is_suspended(now_s)]
+        expected = [one for one in missing if not (self._loader.needs_repair(one) or one.retry.is_suspended(now_s))]
         unbuilt = [one for one in expected if not one.is_loaded or _is_indexing(one)]
         names = {one.keys.table.storage_name for one in unbuilt if one.copy and one.copy.rows > SMALL_TABLE_ROWS}
         if self._unbuilt - names:

@@ -47,6 +47,7 @@ from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.statements.admin.xa import parse_xid
 from aurora_mysql.sql.statements.row_writer.foreign_keys import build_postponed_error
 from aurora_mysql.sql.statements.row_writer.postponed_keys import recheck_violation
+from aurora_mysql.sql.statements.row_writer.requests import MANY_ROWS
 
 #: A full disk, a lost quorum, lock conflicts, an interruption, an undecided XA commit and a lost writer role.
 TEMPORARY_ERRORS = frozenset(
@@ -152,7 +153,8 @@ class Applier:
         for name, changes in by_table.items():
             await self._tables[name].prepare(tx, changes)
             await escalate_locks(tx, self._tables[name].table)
-            await require_in_row_store(tx, self._tables[name].table)  # DuckDB would scan the table for each row
+            if len(changes) >= MANY_ROWS:  # DuckDB may have to scan the table for each row
+                await require_in_row_store(tx, self._tables[name].table)
 
     async def _apply_part(self, tx: Transaction, part: Part) -> None:
         for step in part.steps:

@@ -43,7 +43,7 @@ class SharedRuns:
         root: what the core needs to open them, in Base64. It has no user data.
         parts: the chunks of their files.
         redo: the chunks of the redo that brings them to `base_lsn`.
-        indexed_tables: how many of the tables have all their indexes.
+        indexed_tables: unused, but a stored manifest may have it.
         has_all_tables: they are the checkpoint's only form of the rows. Otherwise they are just its large tables.
         size_bytes: the size of their files, if they have all tables.
     """

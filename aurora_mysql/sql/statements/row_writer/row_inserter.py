@@ -30,7 +30,6 @@ class RowInserter(RowWriter):
         self.converters = plan.writer.get_converters(ctx, lenient=plan.ignore)
         #: The value of insert_id, once the statement has used it, and the number of values reserved from there.
         self._forced_id = self._forced_count = 0
-        #: The ids that were reserved last.
         self._expected_rows = 0
 
     def expect_rows(self, count: int) -> None:
