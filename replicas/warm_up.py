@@ -43,11 +43,11 @@ class WarmUp:
         is_overdue: this reader stays off the shared endpoints beyond `timeout_s`, because it lacks tables.
     """
 
-    def __init__(self, engine: Engine, read_redo: ReadRedo, timeout_s: float) -> None:
+    def __init__(self, engine: Engine, read_redo: ReadRedo, timeout_s: float, hydrate_above_bytes: int = 0) -> None:
         shared = engine.row_store.file.shared
         assert shared is not None
         self._engine, self._timeout_s, self._shared = engine, timeout_s, shared
-        self._adopter = RunAdopter(engine, shared, read_redo)
+        self._adopter = RunAdopter(engine, shared, read_redo, hydrate_above_bytes)
         self._warming = engine.row_store.warming
         self.peers: Sequence[Peer] = ()
         self.is_overdue = False

@@ -205,7 +205,7 @@ class Instance:
         engine.on_failure = context.on_engine_failure
         if engine.failure is not None:
             context.on_engine_failure(engine.failure)
-        context.warm_up = WarmUp(engine, context.read_redo, config.warm_timeout_s)
+        context.warm_up = WarmUp(engine, context.read_redo, config.warm_timeout_s, config.hydrate_above_bytes)
         context.started_engine = engine
         context.warm_up.start(self._routing.peers)
         assert isinstance(engine.column_store.file, CheckedFile)

@@ -170,7 +170,9 @@ class RowStore:
             self.file.discard(error)
         self._start_service(self._save_regularly())
 
-    async def open_shared(self, root: bytes | None, lsn: Lsn, redo: RedoSource, *, replaces: bool) -> None:
+    async def open_shared(
+        self, root: bytes | None, lsn: Lsn, redo: RedoSource, *, replaces: bool, downloads_first: bool = False
+    ) -> None:
         """Continue with the tables of the checkpoint at `lsn`, and wait until they have caught up with the engine.
 
         Without a `root`, that is the empty database. They take the place of the store's own only with `replaces`.
@@ -183,6 +185,8 @@ class RowStore:
         saved = SavedState(store, ZERO_LSN, 0, [], is_shared=True)
         if root is not None:
             saved = await asyncio.to_thread(open_shared_state, store, root, lsn)
+        if downloads_first and self.file.shared is not None:
+            await asyncio.to_thread(self.file.shared.download_all, store, self.file.limit_bytes)
         if replaces:
             await warm_tables([(one.native, one.layout.table.id) for one in saved.tables], await self.list_hot_keys())
         if store is not self.file.store:
