@@ -19,6 +19,7 @@ from aurora_mysql.storage.checkpoints.retention import is_mostly_new, is_proof_d
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.checkpoints.sweep import Sweeper
 from aurora_mysql.util.lsn import Lsn
+from aurora_mysql.util.shielding import run_shielded
 from aurora_mysql.util.threads import ThreadPool, create_on_thread
 from replicas.proof import PROOF_PREFIX, verify_checkpoint
 from replicas.run_checkpoints import RunCheckpoints
@@ -241,7 +242,7 @@ class Checkpointer:
         try:
             yield result
         finally:
-            await asyncio.shield(asyncio.to_thread(pins.close))
+            await run_shielded(asyncio.to_thread(pins.close), (StorageError, OSError))
 
 
 def _log_checkpoint(new: Checkpoint, added_chunks: int, began_s: float) -> None:

@@ -39,6 +39,7 @@ from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.statements.ddl.plan import SYSTEM_SCHEMAS
 from aurora_mysql.sql.statements.show.table_sizes import estimate_size
 from aurora_mysql.sql.statements.show.view_text import view_columns
+from aurora_mysql.util.shielding import run_shielded
 
 MAINTENANCE_DATABASE = "postgres"
 MAX_UNUSED_DATABASES = 8
@@ -300,7 +301,7 @@ class MirrorDatabases:
         check_version(self._services.engine.catalog, ctx.database, self._process.version)
         while (key := self._choose_key(ctx, is_private, is_complete)) not in self._databases:
             # A client that gives up must not leave half a database.
-            await asyncio.shield(self._create(key, ctx, is_private, is_complete))
+            await run_shielded(self._create(key, ctx, is_private, is_complete), PgError)
         database = self._databases[key] = self._databases.pop(key)
         database.session_count += 1
         return database
