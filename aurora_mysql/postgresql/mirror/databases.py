@@ -18,6 +18,7 @@ from functools import partial
 from aurora_mysql.catalog.model import INTERNAL_DATABASE, Catalog, Column, Table, View
 from aurora_mysql.catalog.postgresql import TEMPORARY_SCHEMA, PostgresqlObject
 from aurora_mysql.postgresql.code.routines import show_original_bodies
+from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.lexer import quote_literal, quote_name, tokenize
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection
 from aurora_mysql.postgresql.mirror.connection_pool import ConnectionPool
