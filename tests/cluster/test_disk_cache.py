@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import re
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import replace
@@ -20,7 +21,6 @@ from tests.support.slow_proxy import SlowProxy
 pytestmark = [pytest.mark.cluster, pytest.mark.skipif(WEED is None, reason="not installed: seaweedfs")]
 
 LIMIT_BYTES, ROWS = 64 << 20, 36_000
-# The table's keys exceed the limit. Text keys are stored uncompressed, which makes the file large quickly.
 CACHE = f'[engine]\ndisk_cache_bytes = {LIMIT_BYTES}\nrow_store_bytes = "8MiB"\n'
 CONFIG = f"{CACHE}[volume]\ncheckpoint_interval_s = 4.0\n"
 KEY = "CONCAT(MD5({}), REPEAT('k', 700))"
@@ -41,10 +41,12 @@ def test_data_beyond_the_limit_survives_a_failover_and_is_cloned_before_it_is_co
     ):
         cluster.start()
         cluster.query("CREATE DATABASE d")
-        cluster.query("CREATE TABLE d.t (id VARCHAR(760) PRIMARY KEY, n INT)")
-        cluster.query(f"INSERT INTO d.t SELECT {KEY.format('n')}, 0 FROM {numbers(ROWS)} q")
+        cluster.query("CREATE TABLE d.t (id VARCHAR(760) PRIMARY KEY, n INT, pad BLOB)")
+        pad = "CONCAT(RANDOM_BYTES(1000), RANDOM_BYTES(1000))"
+        cluster.query(f"INSERT INTO d.t SELECT {KEY.format('n')}, 0, {pad} FROM {numbers(ROWS)} q")
         vdl = cluster.status()["volume"]["vdl"]
-        wait_for(lambda: f"checkpoint at LSN {vdl}," in cluster.logs(), 120, "a checkpoint", every_s=0.5)
+        logged = re.compile(rf"checkpoint at LSN {vdl}, (\d+) bytes")
+        assert int(wait_for(lambda: logged.search(cluster.logs()), 120, "a checkpoint", every_s=0.5)[1]) > LIMIT_BYTES
         writer = cluster.writer()
         cluster.kill(writer)
         wait_for(lambda: cluster.writer() != writer, 60, "a failover")
@@ -53,14 +55,9 @@ def test_data_beyond_the_limit_survives_a_failover_and_is_cloned_before_it_is_co
         cluster.wait_all_available(60)
         cluster.wait_caught_up()
         assert cluster.query(STATE) == cluster.query(STATE, "reader") == [(ROWS, 20, largest)]
-        file_bytes = (cluster.data_dir / "instances" / cluster.writer() / "materialisation.duckdb").stat().st_size
-        assert file_bytes > LIMIT_BYTES and count_disk_bytes(cluster) <= LIMIT_BYTES + (1 << 20)
-
-        def is_served():
-            assert cluster.query(f"SELECT n FROM d.t WHERE id = {KEY.format(2)}") == [(0,)]  # this asks for a load
-            return "not_in_row_store" not in str(cluster.query("EXPLAIN SELECT n FROM d.t WHERE id = '2'"))
-
-        wait_for(is_served, 60, "the table's load")
+        assert count_disk_bytes(cluster) <= LIMIT_BYTES + (1 << 20)
+        assert cluster.query(f"SELECT n FROM d.t WHERE id = {KEY.format(2)}") == [(0,)]
+        assert "not_in_row_store" not in str(cluster.query("EXPLAIN SELECT n FROM d.t WHERE id = '2'"))
         assert not any(one["unfit_tables"] for one in cluster.status()["instances"])
 
         done = cluster.cli("clone", str(clone.data_dir))

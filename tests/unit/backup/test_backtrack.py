@@ -185,6 +185,7 @@ def test_a_replay_skips_other_tables_unless_a_schema_change_reads_them(tmp_path:
     async def work(writer: Node, reader: Node) -> None:
         engine, other = writer.engine, replace(TABLE, id=2, name="other")
         await writer.insert(1, 2, 3)
+        engine.row_store.file.holds_all = False  # only earlier releases copy rows by a statement
         statements = create_table_statements(other) + ["INSERT INTO vol.main.t2 SELECT * FROM vol.main.t1"] * is_copied
         await engine.schema.commit(CTX, CatalogDelta(tables={("d", "other"): other}, next_table_id=3), statements)
         rows = [(number, "x" * 100_000) for number in range(10, 210)]
