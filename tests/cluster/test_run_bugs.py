@@ -27,7 +27,7 @@ ALL_ROWS = "SELECT * FROM d.t ORDER BY id"
 )
 def test_wrong_flushes_and_merges_are_caught_and_lose_no_row(tmp_path, monkeypatch, bugs):
     monkeypatch.setenv("AURORA_MYSQL_TEST_RUN_BUGS", "1")
-    monkeypatch.setenv("AURORA_MYSQL_PREVIEW_COPIES", "off")
+    monkeypatch.setenv("AURORA_MYSQL_TEST_WITHOUT_COPIES", "1")
     config = create_encryption_config(tmp_path)
     with (
         closing(Cluster(tmp_path / "source", readers=1, config=config)) as cluster,

@@ -25,7 +25,7 @@ MODULES = (
     "replicas.proof",
 )
 #: The dynamic linker, the C library, the interpreter or the native core reads these variables only while it is loaded.
-_STARTUP_PREFIXES = ("LD_", "LC_", "LANG", "MALLOC_", "PYTHON", "AURORA_MYSQL_TEST_", "AURORA_MYSQL_PREVIEW_")
+_STARTUP_PREFIXES = ("LD_", "LC_", "LANG", "MALLOC_", "PYTHON", "AURORA_MYSQL_TEST_")
 
 
 def find_module(command: Sequence[Any]) -> tuple[str, list[str]] | None:

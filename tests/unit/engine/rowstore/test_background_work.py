@@ -77,7 +77,7 @@ def test_a_reader_builds_the_writers_prepared_index_and_drops_it_when_promoted(t
         await until(lambda: list_prepared_indexes(store) == prepared)
         await writer.crash()
         with monkeypatch.context() as patch:
-            patch.setattr(store.file, "shared", SimpleNamespace(checkpoints=None))
+            patch.setattr(store.file, "shared", SimpleNamespace(checkpoints=None, is_required=False))
             warm_up = WarmUp(reader.engine, lambda *_: (), 0)
         warm_up.mark_current()
         await warm_up._fill()

@@ -8,6 +8,7 @@ from aurora_mysql.engine.rowstore.loader import TableLoader
 from aurora_mysql.engine.rowstore.row_store import RowStore
 from aurora_mysql.engine.transaction import duckdb_calls, write_input
 from aurora_mysql.sql.statements.row_writer import requests
+from tests.support.exhaustive import mark_variants
 from tests.support.local_server import query, run_local_server
 
 CASCADE = "ON DELETE CASCADE ON UPDATE CASCADE"
@@ -71,7 +72,7 @@ def calls(monkeypatch):
     return counted
 
 
-@pytest.mark.parametrize("outside", ["pcgt", "g"])
+@pytest.mark.parametrize("outside", mark_variants(["pcgt", "g"], default=["g"]))
 def test_writes_in_duckdb_agree_with_the_row_store(session, calls, outside):
     stored = {name: name for name in "pcgt"}
     tested = {name: ("out_" if name in outside else "in_") + name for name in stored}

@@ -82,7 +82,7 @@ class World:
         frozen, content = model.file.freeze(), model.content
         yield
         with ExitStack() as pins:
-            names = upload_checkpoint(model.file, frozen, self.store, pins, in_batches=self.chance.random() < 0.2)
+            names = upload_checkpoint(model.file, frozen, self.store, pins)
             self.contents[names] = content
             yield
             lsn, is_proved = next(self.numbers), self.chance.random() < 0.3
@@ -135,7 +135,6 @@ class World:
 def test_no_needed_chunk_is_collected(tmp_path, monkeypatch, seed, url):
     if seed % 2:
         monkeypatch.setattr(index, "PART_CHUNKS", 2)
-    monkeypatch.setattr("aurora_mysql.storage.cache.upload._BATCH_CHUNKS", 3)
     monkeypatch.setattr(new_cluster, "MAX_COPIED_BYTES", 0)
     monkeypatch.setattr("os.fsync", lambda _: None)
     monkeypatch.setattr("aurora_mysql.storage.cache.block_file._MAX_STALL_S", -1)  # no thread uploads meanwhile

@@ -42,6 +42,7 @@ class Database:
             commits = [Commit(changes=[TableChange(table.id, [row], (), RowsBefore())]) for row in rows]
             await asyncio.gather(*(self.engine.commit_log.commit(commit) for commit in commits))
             await self.engine.apply_queue.wait(self.engine.visible_lsn)
+            self.engine.row_store.table(table.id).unload()  # after an upgrade, the rows come from DuckDB
 
         self.runner.run(log())
 
@@ -146,7 +147,7 @@ def doubled(db: Database) -> Database:
 
 
 def test_rows_with_the_same_key_are_all_read(doubled: Database) -> None:
-    for _ in range(4):  # the row store takes over after a few reads
+    for _ in range(4):  # the load of the row store fails meanwhile
         assert doubled.run("SELECT * FROM guest") == "1,ann | 1,cy | 2,bob | 900,dee"
         assert doubled.run("SELECT nm FROM guest WHERE id = 1") == "ann | cy"
         assert doubled.run("SELECT nm FROM guest WHERE id BETWEEN 1 AND 5") == "ann | bob | cy"

@@ -29,7 +29,7 @@ def server(tmp_path_factory):
         for sql in (
             "CREATE TABLE t (id INT PRIMARY KEY, n INT, k INT, s VARCHAR(9), f FLOAT, KEY (k), KEY (s))",
             "INSERT INTO t VALUES " + ",".join(f"({n}, 0, {n // 6000}, 's{n}', 1)" for n in range(1, 12_000)),
-            "CREATE TABLE large AS SELECT id FROM t",
+            "CREATE TABLE large AS SELECT a.id FROM t a, t b WHERE b.id < 20",
             in_duckdb("SELECT STDDEV(n) FROM t"),  # the applier's statistics are part of a plan's key
         ):
             query(session, sql)
