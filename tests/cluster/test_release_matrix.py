@@ -5,7 +5,8 @@ Each release is built from the repository's history, so only ``--exhaustive`` ru
 
 from __future__ import annotations
 
-from contextlib import closing
+import shutil
+from contextlib import chdir, closing
 from pathlib import Path
 
 import pytest
@@ -13,7 +14,7 @@ import pytest
 from tests.cluster.test_released_bucket import store  # noqa: F401
 from tests.cluster.test_released_conversion import CONFIG, convert_with_kills, run_cli
 from tests.cluster.test_released_data import PASSWORDS, assert_rows, query_as, summarize_rows
-from tests.support.cluster import Cluster, create_encryption_config, wait_for
+from tests.support.cluster import ROOT, Cluster, create_encryption_config, wait_for
 from tests.support.installation import LAST_RELEASE, REFUSED_RELEASE, prepare_release
 
 pytestmark = [pytest.mark.cluster, pytest.mark.exhaustive]
@@ -55,7 +56,10 @@ def test_a_release_converts(store, tmp_path: Path, release: str, encryption: str
         url = store.medium(f"{release}-{encryption}").url
         config += f'[chunk_store]\nurl = "{url}"\nendpoint = "{store.endpoint}"\nallow_http = true\n'
 
-    with closing(Cluster(tmp_path, readers=0, config=config, code=prepare_release(RELEASES[release]))) as old:
+    site = shutil.copytree(prepare_release(RELEASES[release]), tmp_path / "site")
+    shutil.copy(ROOT / "tests/support/missing_system_calls.py", site / "sitecustomize.py")
+    # The processes of release 0.1 would import this checkout from the current directory.
+    with chdir(tmp_path), closing(Cluster(tmp_path, readers=0, config=config, code=site)) as old:
         old.environment = {"AURORA_MYSQL_ADMIN_PASSWORD": PASSWORDS["admin"]}
         old.start()
         query_as(old, "admin", *BEFORE_SNAPSHOT)

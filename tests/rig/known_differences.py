@@ -16,6 +16,7 @@ from __future__ import annotations
 import hashlib
 import itertools
 import json
+import os
 import re
 import tomllib
 from collections import defaultdict
@@ -76,7 +77,10 @@ def _short_value(difference: Difference) -> str:
 def problems(found: Sequence[Difference], known: Entries) -> list[str]:
     """Describe how the differences `found` in a statement's answer depart from those that are `known`."""
     now = summarise(found)
-    lines = [f"{aspect} no longer differs ({entry.name})" for aspect, entry in known.items() if aspect not in now]
+    # The number of a warning's repetitions follows DuckDB's plan, which differs for a scan of the runs.
+    optional = ("warning-repetitions",) if os.environ.get("AURORA_MYSQL_TEST_WITHOUT_COPIES") else ()
+    gone = {aspect: entry for aspect, entry in known.items() if aspect not in now and entry.name not in optional}
+    lines = [f"{aspect} no longer differs ({entry.name})" for aspect, entry in gone.items()]
     for difference in found:
         entry = known.get(_aspect(difference))
         if entry is None:
