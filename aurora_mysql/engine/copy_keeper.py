@@ -152,7 +152,8 @@ class CopyKeeper:
             engine = self._engine
             if not engine.row_store.file.holds_all and await asyncio.to_thread(self._is_format_active):
                 engine.row_store.file.hold_all()
-            await self._compare_unverified()
+            if engine.row_store.file.shared is not None:  # otherwise no checkpoint is waiting for the result
+                await self._compare_unverified()
             if self._copies.may_drop:
                 self._copies.follow_catalog(engine.catalog.tables_by_id.values())
                 await self._follow_policy()
