@@ -124,12 +124,8 @@ class RowStore:
             await self._open_saved(self.redo)
         self._sizes = Counter(sizes)
         for table_id in self._get_catalog().tables_by_id:
-            self._watch(table_id)
-        self.warming.update()
-
-    def _watch(self, table_id: int) -> None:
-        if self.table(table_id) is not None:
             self.warming.watch(table_id)
+        self.warming.update()
 
     def is_large(self, table: TableDefinition) -> bool:
         """Return True if a load of the table, or of one of its indexes, is too slow for a statement to wait for."""
@@ -254,8 +250,8 @@ class RowStore:
     def _adopt(self, copy: TableCopy, min_lsn: Lsn, *, replaces: bool) -> None:
         stored = self.table(copy.layout.table.id)
         # Nothing can verify a table without a columnar copy, so a checkpoint must replace it.
-        is_usable = stored is not None and (copy.is_verified or self.loader.has_source(stored))
-        if stored is None or stored.keys.table != copy.layout.table or not is_usable:
+        is_current = stored is not None and stored.keys.table == copy.layout.table
+        if stored is None or not is_current or not (copy.is_verified or self.loader.has_source(stored)):
             copy.drop()
             return
         if replaces and stored.copy is not None and stored.copy.may_yield_to(copy):

@@ -42,7 +42,10 @@ def _is_comparable(table: Table, name: str) -> bool:
 
 
 def _fetch_matching(table: Table, wanted: pa.Table, condition: str, cursor: duckdb.DuckDBPyConnection) -> list[Row]:
-    """Fetch the rows `t` that meet a condition with one of the `wanted` rows `k`, or all if there is no condition."""
+    """Fetch the rows that match one of the `wanted` rows, or all rows if `condition` is empty.
+
+    The condition calls the table `t`, and the wanted rows `k`.
+    """
     sql = f"SELECT {', '.join(quote(column.name) for column in table.columns)} FROM {table.physical_name} t"
     if not condition:
         return fetch_all(cursor.execute(sql))
