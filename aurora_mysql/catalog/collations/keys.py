@@ -256,12 +256,12 @@ class _IrregularChars(dict[str, bool]):
         return unicodedata.normalize("NFC", decomposed).lower() != unicodedata.normalize("NFC", key)
 
 
-_ASCII_BYTES = bytes(range(128))
 #: Matches the control characters that Unicode collations ignore. DuckDB doesn't ignore them, and when it removes
 #: accents, it also drops the rest of a string that is not ASCII from the first NUL on.
 CONTROL_PATTERN = r"[\x00-\x08\x0e-\x1f\x7f]"
 _CONTROL = re.compile(CONTROL_PATTERN)
 _OTHER_BYTES = bytes([byte for byte in range(256) if not _CONTROL.match(chr(byte))])
+_PLAIN_BYTES = bytes([byte for byte in _OTHER_BYTES if byte < 128])
 _get_irregular_chars = lru_cache(256)(_IrregularChars)
 
 
@@ -285,10 +285,12 @@ def has_irregular_chars(text: str, collation: str | None) -> bool:
 
     A control character also counts in an ASCII string, because a query may join that with any other.
     """
-    if is_plain_text(text) or collation is None or not may_be_irregular(collation):
+    return has_irregular_utf8(text.encode(errors="surrogatepass"), collation)
+
+
+def has_irregular_utf8(text: bytes, collation: str | None) -> bool:
+    """Apply :func:`has_irregular_chars` to encoded text."""
+    if collation is None or not (others := text.translate(None, _PLAIN_BYTES)) or not may_be_irregular(collation):
         return False
-    if _CONTROL.search(text):
-        return True
     irregular = _get_irregular_chars(collation)
-    others = text.encode(errors="surrogatepass").translate(None, _ASCII_BYTES).decode(errors="surrogatepass")
-    return any(irregular[character] for character in set(others))
+    return has_control_bytes(others) or any(irregular[one] for one in set(others.decode(errors="surrogatepass")))

@@ -14,12 +14,11 @@ import pyarrow.compute as pc
 from aurora_mysql.catalog.collations.keys import (
     collation_key,
     has_control_bytes,
-    has_irregular_chars,
+    has_irregular_utf8,
     has_plain_ascii,
     has_version_3,
     is_binary_collation,
     is_case_sensitive,
-    may_be_irregular,
     pads_space,
 )
 from aurora_mysql.catalog.duckdb_schema import (
@@ -80,15 +79,6 @@ def collation_keys(texts: pa.Array, collation: str | None) -> pa.Array:
 def _has_controls(texts: pa.Array | pa.ChunkedArray) -> bool:
     chunks = texts.chunks if isinstance(texts, pa.ChunkedArray) else (texts,)
     return any(has_control_bytes(concat_strings(chunk.cast(pa.string()))) for chunk in chunks)
-
-
-def _has_irregular_strings(texts: pa.Array, content: bytes, collation: str | None) -> bool:
-    """Apply :func:`has_irregular_chars` to an array whose concatenated strings are `content`."""
-    if has_control_bytes(content):
-        return may_be_irregular(collation)
-    if content.isascii():
-        return False
-    return has_irregular_chars(concat_strings(texts.filter(pc.invert(pc.string_is_ascii(texts)))).decode(), collation)
 
 
 def arrow_type(column_type: ColumnType) -> pa.DataType:
@@ -241,7 +231,7 @@ class ArrowLayout:
             return True
         for position, collation in () if Irregular.STRINGS in known else self._folded:
             (_, _, strings), _ = columns[position]
-            if has_irregular_chars(strings.decode(), collation):
+            if has_irregular_utf8(strings, collation):
                 return True
         return False
 
@@ -271,6 +261,6 @@ class ArrowLayout:
                 content = concat_strings(chunk)
                 if stats is not None:
                     stats.record(table_id, position, content)
-                if irregular is not None and _has_irregular_strings(chunk, content, collation):
+                if irregular is not None and has_irregular_utf8(content, collation):
                     irregular.add(table_id, Irregular.STRINGS)
                     irregular = None

@@ -118,8 +118,10 @@ fn search_texts() {
 fn texts_of_numbers_and_times() {
     run(&["-123456789012345678.0500", "9999-12-31 23:59:59.999999", "0001-01-01", "-838:59:59.5"], 40_000, |text| {
         if let Some(number) = Decimal::from_value(Text(text)) {
-            number.format();
-            [0, 30].into_iter().for_each(|scale| _ = number.rescale(scale).map(Decimal::format));
+            number.format(&bumpalo::Bump::new());
+            [0, 30]
+                .into_iter()
+                .for_each(|scale| _ = number.rescale(scale).map(|it| it.format(&bumpalo::Bump::new()).len()));
         }
         if let Some(time_us) = to_microseconds(Text(text)) {
             assert!(format_datetime(Value::DateTime(time_us), 6).is_some());

@@ -57,7 +57,7 @@ fn append_text(out: &mut Vec<u8>, kind: Type, value: Value, zone: Option<&Zone>)
     match (kind, value) {
         (Type::Bool, Int(truth @ (0 | 1))) => out.push(b"ft"[truth as usize]),
         (_, Int(number)) if kind.holds_integer(number) => out.extend(itoa::Buffer::new().format(number as i64).bytes()),
-        (Type::Numeric, _) => out.extend(Decimal::from_value(value)?.format()),
+        (Type::Numeric, _) => out.extend(Decimal::from_value(value)?.format(&bumpalo::Bump::new())),
         (Type::Float4, Float(number)) if is_plain_float(number, 1e6) => out.extend(format_float(number as f32).bytes()),
         (Type::Float8, Float(number)) if is_plain_float(number, 1e15) => out.extend(format_float(number).bytes()),
         (Type::Bytea, Bytes(data)) => {

@@ -186,10 +186,12 @@ impl Projection {
             self.0.iter().all(|part| part.2.is_none() || part.1.as_ref().is_some_and(|it| it.get().0.max_byte > 0x7f));
         run_sized(py, if is_native { rows.count_bytes() } else { 0 }, || {
             let (mut projected, mut values) = (RowSetBuilder::default(), Vec::new());
+            let width = self.0.iter().map(|part| part.0 + 1).max().unwrap_or(0);
+            projected.reserve(rows.len(), if extends { rows.count_bytes() } else { 0 });
             for row in rows.iter() {
                 projected.data.extend_from_slice(if extends { row.0 } else { &[] });
                 values.clear();
-                values.extend(row);
+                values.extend(row.take(width));
                 self.append(&values, &mut projected.data)?;
                 projected.end_row();
             }

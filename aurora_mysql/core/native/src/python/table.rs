@@ -99,30 +99,25 @@ pub struct Table {
 type Sink<'a> = &'a mut dyn FnMut(&[u8], &[u8]);
 
 impl Table {
-    fn encode_record(&self, values: &[Value], scratch: &mut Vec<u8>, sink: Sink) -> Result<()> {
-        scratch.clear();
-        let key_bytes = self.table.schema().encode(values, self.table.definition.shape(), scratch)?;
-        sink(&scratch[..key_bytes], &scratch[key_bytes..]);
-        Ok(())
-    }
-
     fn encode_rows(&self, deleted: &RowSet, rows: &RowSet, sink: Sink) -> Result<()> {
-        let (mut values, mut scratch) = (Vec::new(), Vec::with_capacity(512));
+        let mut scratch = Vec::new();
         for key in deleted.iter() {
             scratch.clear();
             self.table.schema().append_key(&mut scratch, 0, key)?;
             sink(&scratch, Record::TOMBSTONE.0);
         }
-        rows.iter().try_for_each(|row| {
-            values.clear();
-            values.extend(row);
-            self.encode_record(&values, &mut scratch, sink)
-        })
+        self.table.schema().encode_rows(rows, self.table.definition.shape(), sink)
     }
 
     fn encode_batches(&self, batches: &[Batch], sink: Sink) -> Result<()> {
-        let (kinds, scratch) = (&self.table.schema().kinds, &mut Vec::new());
-        batches.iter().try_for_each(|it| visit_rows(kinds, it, |row| self.encode_record(row, scratch, sink)))
+        let (schema, shape, mut out) = (self.table.schema(), self.table.definition.shape(), Vec::new());
+        let mut encode = |values: &[Value]| {
+            out.clear();
+            let key_bytes = schema.encode(values, shape, &mut out)?;
+            sink(&out[..key_bytes], &out[key_bytes..]);
+            Ok(())
+        };
+        batches.iter().try_for_each(|batch| visit_rows(&schema.kinds, batch, &mut encode))
     }
 
     fn encode_key(&self, index: usize, values: &Bound<PyTuple>) -> PyResult<Vec<u8>> {

@@ -233,6 +233,7 @@ impl TableWrites {
     fn read_early_changes(&self, py: Python, mut size_bytes: usize) -> PyResult<NetChanges> {
         let read = || {
             let mut rows = WrittenRows::default();
+            rows.upserts.reserve(0, size_bytes.min(self.unread_bytes()));
             loop {
                 let changes = self.copy_early_slice(&mut size_bytes)?;
                 changes.iter().for_each(|change| _ = rows.add(change, 0));

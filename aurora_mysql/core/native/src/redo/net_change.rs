@@ -36,6 +36,7 @@ pub fn merge(changes: &[Change]) -> (RowSet, RowSet) {
     let is_insertion = |change: &Change| change.deleted_keys.len() == 0 && matches!(change.old_values, OldValues::None);
     // No later change can replace the rows of these last insertions, so their keys don't matter.
     let appended = changes.iter().rposition(|change| !is_insertion(change)).map_or(0, |last| last + 1);
+    merger.slots.reserve(changes[..appended].iter().map(|it| it.keys.len() + it.deleted_keys.len()).max().unwrap_or(0));
     for (number, change) in changes[..appended].iter().enumerate() {
         change.deleted_keys.iter().for_each(|key| merger.add(key, None, true));
         for (row, key) in change.keys.iter().enumerate() {
@@ -48,9 +49,13 @@ pub fn merge(changes: &[Change]) -> (RowSet, RowSet) {
         }
     }
     let (mut rows, get) = (RowSetBuilder::default(), |(change, row): Place| changes[change].upserts.get(row));
-    merger.images.iter().flatten().for_each(|&place| rows.push(get(place)));
-    changes[appended..].iter().flat_map(|change| change.upserts.entries()).for_each(|row| rows.push(row));
-    merger.duplicates.values().flatten().for_each(|&place| rows.push(get(place)));
+    let list_rows = || {
+        let merged = merger.images.iter().flatten().map(|&place| get(place));
+        let duplicates = merger.duplicates.values().flatten().map(|&place| get(place));
+        merged.chain(changes[appended..].iter().flat_map(|change| change.upserts.entries())).chain(duplicates)
+    };
+    rows.reserve(list_rows().count(), list_rows().flatten().map(<[u8]>::len).sum());
+    list_rows().for_each(|row| rows.push(row));
     (merger.replaced.finish(), rows.finish())
 }
 

@@ -3,7 +3,7 @@
 //! A *tree* is a list of runs, of which a newer one overrides the older ones. A *run* is a list of *files* with disjoint
 //! ranges of keys, and a file is a sequence of *blocks*. This module compares keys as bytes, and knows no tables.
 
-mod block;
+pub mod block;
 mod cache;
 pub mod cipher;
 pub mod cold_disk;

@@ -17,6 +17,7 @@ use super::value_stats::ValueStats;
 use super::{Store, Table};
 use crate::base::error::Result;
 use crate::base::ids::Lsn;
+use crate::runs::block::compare;
 use crate::runs::injected_bugs::count_writes;
 use crate::runs::sums::{NewestSums, Sum, hash_entry, report_difference};
 use crate::runs::tree::{Effect, Run};
@@ -40,6 +41,13 @@ pub(super) struct Change<'a> {
     pub key: &'a [u8],
     pub lsn: Lsn,
     pub record: Record<'a>,
+}
+
+impl Change<'_> {
+    #[inline]
+    fn has_same_key(&self, other: &Self) -> bool {
+        compare(self.key, other.key).is_eq()
+    }
 }
 
 impl Store {
@@ -69,8 +77,10 @@ impl Store {
             replaced.clear();
         }
         // A later change of a key may have replaced the row of an earlier one.
-        for (key, _) in records.list_keys().zip(records.list_keys().skip(1)).filter(|(key, next)| key == next) {
-            replaced.remove(key);
+        if !replaced.is_empty() {
+            for (key, _) in records.list_keys().zip(records.list_keys().skip(1)).filter(|(key, next)| key == next) {
+                replaced.remove(key);
+            }
         }
         let mut stats = ValueStats::default();
         records.list_pairs().for_each(|(_, record)| stats.add_record(&table.definition, Record(record)));
@@ -170,12 +180,14 @@ impl Store {
         let max_old_bytes = MAX_OLD_BYTES.min(self.file.measure_room_bytes() / OLD_ROOM_DIVISOR);
         let max_old_bytes = (!self.keeps_snapshots.load(SeqCst)).then_some(max_old_bytes);
         let seen_lsn = prepare_snapshots(table, &changes, horizon_lsn, max_old_bytes);
-        let mut unproved =
-            VecDeque::from_iter(changes.chunk_by(|one, next| one.key == next.key).map(|all| all[all.len() - 1]));
+        let mut unproved = VecDeque::with_capacity(changes.len());
+        unproved.extend(changes.chunk_by(Change::has_same_key).map(|all| all[all.len() - 1]));
         changes.iter_mut().filter(|change| change.lsn <= seen_lsn).for_each(|change| change.lsn = OLDEST);
-        // Each row's versions then go from the newest to the oldest, with the last one of each commit.
-        changes.chunk_by_mut(|one, next| one.key == next.key).for_each(<[_]>::reverse);
-        changes.dedup_by(|next, one| (next.lsn, next.key) == (one.lsn, one.key));
+        if unproved.len() < changes.len() {
+            // Each row's versions then go from the newest to the oldest, with the last one of each commit.
+            changes.chunk_by_mut(Change::has_same_key).for_each(<[_]>::reverse);
+            changes.dedup_by(|next, one| next.lsn == one.lsn && next.has_same_key(one));
+        }
         let mut rest = &changes[..];
         while !rest.is_empty() {
             rest = &rest[self.add_runs(table, rest, &mut unproved, &replaced, is_hot)?..];
@@ -205,7 +217,7 @@ impl Store {
         let (mut indexes, mut buffer, mut count) = (IndexChanges::new(table), Vec::new(), 0);
         let (mut fetched, mut whole) = (0, Vec::new());
         let (mut row_sums, mut sum_buffers, mut omitted) = (RowSums::default(), Default::default(), Sum::default());
-        for versions in changes.chunk_by(|one, next| one.key == next.key) {
+        for versions in changes.chunk_by(Change::has_same_key) {
             if indexes.entries.iter().map(EntryBuffer::size_bytes).sum::<usize>() > MAX_ENTRY_BYTES {
                 break;
             }

@@ -21,6 +21,7 @@ use crate::collation::Collation;
 use crate::inverted::Splitter;
 use crate::values::inline_key::InlineKey;
 use crate::values::key::{self, MAX_SORT_KEY_BYTES};
+use crate::values::rows::RowSet;
 use crate::values::{Kind, MAX_ROW_BYTES, Value, Values, encode_values};
 
 const DELETED: u8 = 1;
@@ -34,6 +35,7 @@ const LONG_KEY: u16 = u16::MAX - 1;
 const MAX_RECORD_BYTES: usize = 3 << 30;
 /// An abridged row has the hash of a string with a longer encoding in place of that string.
 const MAX_KEPT_VALUE_BYTES: usize = 256;
+const WRONG_WIDTH: Error = Error::Unstorable("a row has the wrong number of columns");
 
 pub type Bytes = Arc<[u8]>;
 
@@ -355,8 +357,44 @@ impl Schema {
     /// Appends a row's primary key and then its record, and returns the length of the key.
     pub fn encode(&self, values: &[Value], shape: usize, out: &mut Vec<u8>) -> Result<usize> {
         if values.len() != self.kinds.len() {
-            return Err(Error::Unstorable("a row has the wrong number of columns"));
+            return Err(WRONG_WIDTH);
         }
+        self.encode_with(values, shape, out, |out| values[..self.width].iter().for_each(|value| value.write(out)))
+    }
+
+    /// Passes the primary key and the record of each encoded row to `sink`. The record gets the row's bytes as they are.
+    pub fn encode_rows(&self, rows: &RowSet, shape: usize, mut sink: impl FnMut(&[u8], &[u8])) -> Result<()> {
+        let key_width = self.indexes.iter().flatten().map(|part| part.position + 1).max().unwrap_or(0);
+        let (mut values, mut out) = (Vec::with_capacity(key_width), Vec::with_capacity(512));
+        for mut rest in rows.iter() {
+            let (row, mut row_bytes) = (rest.0, 0);
+            values.clear();
+            for position in 0..self.kinds.len() {
+                if position < key_width {
+                    values.push(rest.next().ok_or(WRONG_WIDTH)?);
+                } else {
+                    rest.next_encoded().ok_or(WRONG_WIDTH)?;
+                }
+                row_bytes = if position < self.width { row.len() - rest.0.len() } else { row_bytes };
+            }
+            if !rest.0.is_empty() {
+                return Err(WRONG_WIDTH);
+            }
+            out.clear();
+            let key_bytes = self.encode_with(&values, shape, &mut out, |out| out.extend(&row[..row_bytes]))?;
+            sink(&out[..key_bytes], &out[key_bytes..]);
+        }
+        Ok(())
+    }
+
+    /// `values` are a row's first ones, which include those of all indexes.
+    fn encode_with(
+        &self,
+        values: &[Value],
+        shape: usize,
+        out: &mut Vec<u8>,
+        append_row: impl FnOnce(&mut Vec<u8>),
+    ) -> Result<usize> {
         let pick = |index: usize| self.indexes[index].iter().map(|part| values[part.position]);
         let key_start = out.len();
         self.append_key(out, 0, pick(0))?;
@@ -374,7 +412,7 @@ impl Schema {
             let length = u32::try_from(out.len() - start).map_err(|_| Error::Unstorable("a row has too many keys"))?;
             out[start - 4..start].copy_from_slice(&length.to_le_bytes());
         }
-        values[..self.width].iter().for_each(|value| value.write(out));
+        append_row(out);
         if out.len() - key_start > MAX_RECORD_BYTES {
             return Err(Error::Unstorable("a row and its keys take more than 3 GiB"));
         }
@@ -394,4 +432,34 @@ fn append_framed(out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>) -> Result<(
         out.splice(start..start, length.to_le_bytes());
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::values::rows::RowSetBuilder;
+
+    fn encode_row(schema: &Schema, values: &[Value]) -> Result<Vec<u8>> {
+        let (mut rows, mut out) = (RowSetBuilder::default(), Vec::new());
+        rows.push(Some(&encode_values(values)));
+        schema.encode_rows(&rows.finish(), 1, |key, record| out = [key, record].concat()).map(|()| out)
+    }
+
+    #[test]
+    fn an_encoded_row_gets_the_same_record_as_its_values() {
+        let values = [Value::Int(300), Value::Null, Value::Text(b"Name"), Value::Text(b"name"), Value::Null];
+        for positions in [[0, 1], [2, 0], [3, 0]] {
+            let schema = Schema {
+                kinds: vec![Kind::Int, Kind::Int, Kind::Text, Kind::Text],
+                width: 3,
+                derived: vec![None],
+                indexes: positions.map(|position| vec![IndexPart::new(position, None)]).into(),
+                splitters: Vec::new(),
+            };
+            let mut expected = Vec::new();
+            assert!(schema.encode(&values[..4], 1, &mut expected).is_ok());
+            assert_eq!(encode_row(&schema, &values[..4]).ok(), Some(expected));
+            assert!(encode_row(&schema, &values[..3]).is_err() && encode_row(&schema, &values).is_err());
+        }
+    }
 }

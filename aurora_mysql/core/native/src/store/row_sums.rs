@@ -28,13 +28,11 @@ impl RowSums {
             })
         });
         let key_hash = xxh3_64(key);
-        let hash = |value: &[u8]| combine_hashes(key_hash, xxh3_64(&abridge_encoded(value)));
         for &id in definition.get_column_ids(definition.shape()) {
             let (old, new) = (old.next_encoded(), new.next_encoded());
             if old != new {
-                let added = definition.history.get_added_value(id).map(hash).unwrap_or_default();
-                let [old, new] = [old, new].map(|value| value.map_or(added, hash));
-                *self.get_mut(id) += new - old;
+                let added = definition.history.get_added_value(id);
+                *self.get_mut(id) += hash_value(key_hash, new.or(added)) - hash_value(key_hash, old.or(added));
             }
         }
     }
@@ -49,8 +47,17 @@ impl RowSums {
         definition.get_column_ids(definition.shape()).iter().all(|&id| get(self, id) == get(other, id))
     }
 
+    #[inline]
     fn get_mut(&mut self, id: usize) -> &mut Sum {
-        self.0.resize(self.0.len().max(id + 1), Sum::default());
+        if id >= self.0.len() {
+            self.0.resize(id + 1, Sum::default());
+        }
         &mut self.0[id]
     }
+}
+
+#[inline(always)]
+fn hash_value(key_hash: u64, value: Option<&[u8]>) -> Sum {
+    let Some(value) = value else { return Sum::default() };
+    combine_hashes(key_hash, xxh3_64(&abridge_encoded(value)))
 }

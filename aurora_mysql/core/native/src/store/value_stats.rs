@@ -33,19 +33,35 @@ pub struct ValueStats {
 
 /// Has no branches, so that the compiler can handle many bytes at a time.
 #[inline]
+const fn classify_byte(byte: u8) -> u8 {
+    let is_control = (byte < 0x20) & (byte.wrapping_sub(b'\t') > 4) | (byte == 0x7f);
+    let letters = ((byte.wrapping_sub(b'a') < 26) as u8 * LOWER) | ((byte.wrapping_sub(b'A') < 26) as u8 * UPPER);
+    letters | (is_control as u8 * CONTROL) | ((byte >= 0x80) as u8 * NOT_ASCII)
+}
+
+/// For the last bytes of a text, which the compiler handles one at a time.
+const BYTE_CLASSES: [u8; 256] = {
+    let (mut classes, mut byte) = ([0; _], 0);
+    while byte < classes.len() {
+        classes[byte] = classify_byte(byte as u8);
+        byte += 1;
+    }
+    classes
+};
+
+#[inline]
 fn classify(text: &[u8]) -> u8 {
-    text.iter().fold(0, |flags, &byte| {
-        let is_control = (byte < 0x20) & (byte.wrapping_sub(b'\t') > 4) | (byte == 0x7f);
-        let letters =
-            (u8::from(byte.wrapping_sub(b'a') < 26) * LOWER) | (u8::from(byte.wrapping_sub(b'A') < 26) * UPPER);
-        flags | letters | (u8::from(is_control) * CONTROL) | (u8::from(byte >= 0x80) * NOT_ASCII)
-    })
+    let (words, rest) = text.as_chunks::<32>();
+    let flags = words.as_flattened().iter().fold(0, |flags, &byte| flags | classify_byte(byte));
+    rest.iter().fold(flags, |flags, &byte| flags | BYTE_CLASSES[usize::from(byte)])
 }
 
 impl ColumnStats {
     /// Returns true if anything was new.
     fn add_characters(&mut self, text: &[u8]) -> bool {
         let mut is_new = false;
+        let end = text.iter().rposition(|byte| !byte.is_ascii()).map_or(0, |last| last + 1);
+        let text = &text[text.iter().take_while(|byte| byte.is_ascii()).count().min(end)..end];
         for character in text.utf8_chunks().flat_map(|chunk| chunk.valid().chars()).filter(|it| !it.is_ascii()) {
             let (at, bit) = (character as usize / 64, 1 << (character as usize % 64));
             self.characters.resize(self.characters.len().max(at + 1), 0);
@@ -113,5 +129,21 @@ impl ValueStats {
     fn get_mut(&mut self, id: ColumnId) -> &mut ColumnStats {
         self.columns.resize_with(self.columns.len().max(id + 1), ColumnStats::default);
         &mut self.columns[id]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::values::encode_values;
+
+    #[test]
+    fn a_character_counts_at_any_position() {
+        for (character, at) in "aA\0é😀".chars().flat_map(|character| (0..70).map(move |at| (character, at))) {
+            let (mut text, mut stats) = ("1".repeat(70), ValueStats::default());
+            text.insert(at, character);
+            stats.add(&[0], &encode_values(&[Value::Text(text.as_bytes())]));
+            assert_eq!(stats.get(0).make_sample(), character.to_string());
+        }
     }
 }

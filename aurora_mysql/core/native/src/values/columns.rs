@@ -1,6 +1,6 @@
 //! Reads and builds the buffers of Arrow arrays, in which rows come from DuckDB, and go to DuckDB.
 
-use super::decimal::Decimal;
+use super::decimal::{Decimal, has_precision};
 use super::key::with_canonical;
 use super::{CALENDAR_DAYS, DAY_US, Kind, Value, is_utf8};
 
@@ -73,7 +73,7 @@ impl ArrayBuilder {
     /// `rows` is the expected number of values.
     pub fn new(kind: ArrowType, rows: usize) -> Self {
         let has_offsets = matches!(kind, ArrowType::String | ArrowType::Binary | ArrowType::Bignum);
-        let mut fixed = Vec::with_capacity(8 * rows + 4);
+        let mut fixed = Vec::with_capacity(if let ArrowType::Decimal { .. } = kind { 16 } else { 8 } * rows + 4);
         fixed.resize(if has_offsets { 4 } else { 0 }, 0);
         let validity = vec![0xff; rows.div_ceil(8)];
         Self { kind, rows: 0, validity, fixed, strings: Vec::new(), has_irregular_dates: false }
@@ -107,7 +107,7 @@ impl ArrayBuilder {
             (ArrowType::Bignum, _) => self.push_string(scale_digits(value, WIDE_SCALE)?.as_bytes())?,
             (ArrowType::Decimal { .. }, Value::Null) => self.fixed.extend([0; 16]),
             (ArrowType::Decimal { precision, scale }, _) => {
-                let units = scale_units(value, scale).filter(|it| it.unsigned_abs() < 10u128.pow(precision as u32))?;
+                let units = scale_units(value, scale).filter(|&units| has_precision(units, precision as u32))?;
                 self.fixed.extend(units.to_ne_bytes());
             }
             (ArrowType::Date, Value::Null) => self.fixed.extend([0; 4]),

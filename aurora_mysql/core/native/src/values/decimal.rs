@@ -7,6 +7,14 @@ use super::Value;
 pub const MAX_SCALE: u32 = 30;
 
 const MAX_DIGITS: u32 = 38;
+const POWERS_OF_TEN: [u128; MAX_DIGITS as usize + 1] = {
+    let (mut powers, mut at) = ([1; _], 1);
+    while at < powers.len() {
+        powers[at] = 10 * powers[at - 1];
+        at += 1;
+    }
+    powers
+};
 
 #[derive(Clone, Copy, PartialEq, serde::Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -104,23 +112,34 @@ impl Decimal {
         (scale <= MAX_SCALE).then_some(Self { units: self.units.checked_mul(other.units)?, scale })
     }
 
-    pub fn format(self) -> Vec<u8> {
-        let (mut buffer, scale) = (itoa::Buffer::new(), self.scale as usize);
-        let digits = buffer.format(self.units.unsigned_abs()).as_bytes();
-        let mut text = Vec::with_capacity(48);
-        text.extend((self.units < 0).then_some(b'-'));
-        text.extend(std::iter::repeat_n(b'0', (scale + 1).saturating_sub(digits.len())));
-        text.extend_from_slice(digits);
+    pub fn format(self, arena: &Bump) -> &[u8] {
+        let (mut buffer, scale, size) = (itoa::Buffer::new(), self.scale as usize, self.units.unsigned_abs());
+        // Division of 128 bits is several times slower.
+        let digits = if let Ok(small) = u64::try_from(size) { buffer.format(small) } else { buffer.format(size) };
+        let (whole, fraction) = digits.as_bytes().split_at(digits.len().saturating_sub(scale));
+        let point = usize::from(self.units < 0) + whole.len().max(1);
+        let text = arena.alloc_slice_fill_copy(point + usize::from(scale > 0) + scale, b'0');
+        let length = text.len();
+        text[point - whole.len()..point].copy_from_slice(whole);
+        text[length - fraction.len()..].copy_from_slice(fraction);
+        if self.units < 0 {
+            text[0] = b'-';
+        }
         if scale > 0 {
-            text.insert(text.len() - scale, b'.');
+            text[point] = b'.';
         }
         text
     }
 
     pub fn to_value(self, arena: &Bump) -> Option<Value<'_>> {
-        let fits = self.units.unsigned_abs() < 10u128.pow(MAX_DIGITS);
-        fits.then(|| Value::Decimal(arena.alloc_slice_copy(&self.format())))
+        has_precision(self.units, MAX_DIGITS).then(|| Value::Decimal(self.format(arena)))
     }
+}
+
+/// Returns true if a number has at most `precision` digits, and that is at most `MAX_DIGITS`.
+#[inline]
+pub fn has_precision(units: i128, precision: u32) -> bool {
+    POWERS_OF_TEN.get(precision as usize).is_some_and(|&limit| units.unsigned_abs() < limit)
 }
 
 pub fn divide_units(dividend: i128, divisor: i128, rounding: Rounding) -> Option<i128> {
@@ -160,4 +179,26 @@ pub fn split_decimal(text: &[u8]) -> Option<(bool, &[u8], &[u8])> {
     let is_canonical = !matches!(whole, [] | [b'0', _, ..]) && whole.iter().chain(fraction).all(u8::is_ascii_digit);
     let is_zero = whole.iter().chain(fraction).all(|&digit| digit == b'0');
     (is_canonical && !(is_negative && is_zero)).then_some((is_negative, whole, fraction))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_decimal_is_printed_as_it_was_read() {
+        let long =
+            ["-18446744073709551616", "0.000000000000000000000000000001", "12345678901234567890.123456789012345678"];
+        for text in ["0", "0.00", "-0.05", "0.5", "-1", "10.250", "-7.0"].into_iter().chain(long).map(str::as_bytes) {
+            assert_eq!(Decimal::parse(text).unwrap().format(&Bump::new()), text);
+        }
+    }
+
+    #[test]
+    fn the_precision_counts_digits() {
+        for (precision, limit) in (0..=MAX_DIGITS).map(|digits| (digits, 10i128.pow(digits))) {
+            assert!(has_precision(1 - limit, precision) && !has_precision(limit, precision));
+        }
+        assert!(!has_precision(0, MAX_DIGITS + 1));
+    }
 }

@@ -245,7 +245,15 @@ impl<'a> Iterator for Values<'a> {
 /// Returns whether `data` is UTF-8. Most values are short and ASCII, for which the general check is slow.
 #[inline]
 pub fn is_utf8(data: &[u8]) -> bool {
-    data.is_ascii() || str::from_utf8(data).is_ok()
+    data.is_ascii() || validate_utf8(data)
+}
+
+fn validate_utf8(data: &[u8]) -> bool {
+    // The library has no vector code for a shorter text.
+    let mut padded = [0; 64];
+    let Some(start) = padded.get_mut(..data.len()) else { return simdutf8::basic::from_utf8(data).is_ok() };
+    start.copy_from_slice(data);
+    simdutf8::basic::from_utf8(&padded).is_ok()
 }
 
 /// Returns false for the day numbers that stand for zero dates.
@@ -274,6 +282,17 @@ pub fn join_zero_date(year: u16, month: u8, day: u8) -> Option<i64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn utf8_is_recognized_at_any_length() {
+        let ends: [&[u8]; _] =
+            [b"", b"\xc3\xa9", b"\xf0\x9f\x98\x80", b"\xc3", b"\xf0\x9f\x98", b"\xed\xa0\x80", b"\x80"];
+        for (length, end) in (0..140).flat_map(|length| ends.map(|end| (length, end))) {
+            for text in [[&vec![b'a'; length], end].concat(), [end, &vec![b'a'; length]].concat()] {
+                assert_eq!(is_utf8(&text), str::from_utf8(&text).is_ok(), "{text:?}");
+            }
+        }
+    }
 
     #[test]
     fn values_survive_encoding() {

@@ -61,6 +61,12 @@ impl RowSetBuilder {
         self.spans.len()
     }
 
+    /// Makes room for more rows, which saves copying the earlier ones whenever the buffers double.
+    pub fn reserve(&mut self, rows: usize, size_bytes: usize) {
+        self.spans.reserve(rows);
+        self.data.reserve(size_bytes);
+    }
+
     pub fn end_row(&mut self) {
         self.spans.push(std::mem::replace(&mut self.start, self.data.len())..self.data.len());
     }

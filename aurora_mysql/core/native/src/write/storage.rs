@@ -6,7 +6,7 @@ use serde::Deserialize;
 use crate::collation::{has_only_bytes_up_to, trim_spaces};
 use crate::exec::functions::json_text;
 use crate::inverted::elements::ElementType;
-use crate::values::decimal::{Decimal, Rounding, split_decimal, to_double};
+use crate::values::decimal::{Decimal, Rounding, has_precision, split_decimal, to_double};
 use crate::values::temporal::{SECOND_US, parse_time, to_date, to_microseconds, truncate};
 use crate::values::text::count_chars;
 use crate::values::zone::Zone;
@@ -130,7 +130,7 @@ impl Storage {
             }
             (&Self::Decimal { precision, scale, is_unsigned }, _) => {
                 let number = Decimal::from_value(value)?.rescale(scale)?;
-                let fits = number.units.unsigned_abs() < 10u128.checked_pow(precision)?;
+                let fits = has_precision(number.units, precision);
                 number.to_value(arena).filter(|_| fits && !(is_unsigned && number.units < 0))
             }
             (Self::Double, _) => to_double(value).filter(|it| it.is_finite()).map(Value::Float),

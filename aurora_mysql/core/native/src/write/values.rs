@@ -30,8 +30,9 @@ impl<'a> Input<'a> {
         }
     }
 
-    fn get_plain(&self, at: usize) -> Option<Value<'a>> {
-        self.values.get(at).copied().filter(|_| self.get_mark(at) == Mark::Plain)
+    /// Returns a reference, because the CPU stalls when it reads a value that was just copied in other pieces.
+    fn get_plain(&self, at: usize) -> Option<&'a Value<'a>> {
+        self.values.get(at).filter(|_| self.get_mark(at) == Mark::Plain)
     }
 }
 
@@ -104,14 +105,14 @@ impl<'a> Writer<'a> {
             let &Assignment { position, ref source, call } = input.choose(next);
             let (value, is_json) = match source {
                 &Source::Input(at) if input.get_mark(at) != Mark::Default => {
-                    (input.get_plain(at), plan.rules.has_documents)
+                    (input.get_plain(at).copied(), plan.rules.has_documents)
                 }
                 Source::Default | Source::Input(_) => {
                     self.assign_default(position, row, event).await?;
                     (None, false)
                 }
                 Source::OneOf { .. } => return Err(Declined::Value.into()),
-                &Source::Literal(at) => (literals.get_plain(at), false),
+                &Source::Literal(at) => (literals.get_plain(at).copied(), false),
                 &Source::Constant(at) => (Values(&plan.constants).nth(at), false),
                 Source::Computed(expr) => (self.evaluate(expr, &plan.programs, literals.values, row)?, expr.is_json),
             };
@@ -148,10 +149,10 @@ impl<'a> Writer<'a> {
                 _ => return None,
             };
             let column = &self.table.columns[position];
-            inject("a conversion", &[value]);
+            inject("a conversion", std::slice::from_ref(value));
             row[position] = match value {
-                Value::Null => column.is_nullable.then_some(value)?,
-                _ => column.storage.convert(value, is_json, &self.table.keys.zone, self.arena)?,
+                Value::Null => column.is_nullable.then_some(Value::Null)?,
+                _ => column.storage.convert(*value, is_json, &self.table.keys.zone, self.arena)?,
             };
             Some(())
         };
