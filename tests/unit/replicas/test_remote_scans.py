@@ -54,3 +54,16 @@ def test_a_failed_fetch_is_an_error_of_the_statement_alone(tmp_path, monkeypatch
         assert await reader.fetch(SCAN) == TOTALS
 
     with_world(tmp_path, work)
+
+
+def test_searches_in_the_order_of_the_keys_fetch_growing_ranges(tmp_path):
+    async def work(world):
+        reader = await add_reader(world)
+        await reader.run("SET aurora_memory_plans = ON")
+        before = reader.file.fetches
+        for number in range(0, ROWS, 3):
+            assert await reader.fetch(f"SELECT s FROM t WHERE id = {number}") == [(make_text(number),)]
+        after = reader.file.fetches
+        assert 10 * (after.requests - before.requests) < after.blocks - before.blocks, (before, after)
+
+    with_world(tmp_path, work)
