@@ -67,6 +67,6 @@ def verify_chunks(store: CheckpointStore, names: Iterable[str]) -> None:
 
 
 def verify_runs(store: CheckpointStore, checkpoint: Checkpoint) -> None:
-    """Read the runs that a checkpoint can't do without. Raises like :func:`verify_chunks`."""
-    for name in checkpoint.omit_optional_runs().run_chunks:
+    """Read a checkpoint's runs. Raises like :func:`verify_chunks`."""
+    for name in checkpoint.run_chunks:
         store.chunks.get_packed(name)

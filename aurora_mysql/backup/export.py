@@ -33,7 +33,6 @@ def export_snapshot(
         StorageError: if a chunk is lost or a write fails. The directory has no manifest then.
     """
     target = ChunkStore([LocalBlobStore(directory)])
-    snapshot = snapshot.omit_optional_runs()
     for name in dict.fromkeys(snapshot.all_chunks):
         target.copy_from(source, name)
         progress(1)

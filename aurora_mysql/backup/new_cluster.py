@@ -108,9 +108,7 @@ def create_from_checkpoint(
     elif bucket is None:
         missing = _share_chunks(store, source, names, progress, may_defer=is_large) if share else names
         _copy_chunks(store, source, missing, progress)
-        shared, runs = share and not missing, list(base.optional_chunks)
-        missing = _share_chunks(store, source, runs, _check_only(progress), may_defer=is_large) if share else runs
-        base = base if store.chunks.copy_runs(source, missing) else base.omit_optional_runs()
+        shared = share and not missing
     if redo_chunks is not None:
         stored: list[str] = []
         redo_bytes = 0
@@ -129,7 +127,6 @@ def create_from_checkpoint(
         snapshot_name = ""
     elif not _try_use_bucket(store, bucket, source_state, snapshot_name):
         _copy_chunks(store, source, names, progress)
-        store.chunks.copy_runs(source, base.optional_chunks)
         snapshot_name, shared = "", False
     return CreatedCluster(cluster_id, lsn, time_us, len(names), shared, snapshot_name)
 
@@ -152,11 +149,6 @@ def _share_chunks(
 def _copy_chunks(store: CheckpointStore, source: ChunkStore, names: list[str], progress: Callable[[int], None]) -> None:
     for _ in store.chunks.copy_all(source, names):
         progress(1)
-
-
-def _check_only(progress: Callable[[int], None]) -> Callable[[int], None]:
-    """Let the caller end the work on chunks that its total doesn't count."""
-    return lambda _: progress(0)
 
 
 def _try_use_bucket(store: CheckpointStore, bucket: CheckpointStore, state: Checkpoint, snapshot_name: str) -> bool:

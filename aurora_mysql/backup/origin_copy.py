@@ -52,16 +52,16 @@ class OriginCopier:
         with store.lock("alone"):
             retained = store.read_retained()
             names = sorted(store.collector.list_referenced(retained) - store.chunks.list_stored())
-            runs = {name for state in retained.states for name in state.optional_chunks}
-            runs.difference_update(*(state.omit_optional_runs().listed_chunks for state in retained.states))
+            pinned = {name for state in retained.states for name in state.pinned_run_chunks}
+            pinned.difference_update(*(state.stored_chunks for state in retained.states))
         self._check_room(retained.states, names)
         for start in range(0, len(names), _BATCH_CHUNKS):
             if self._stopped.is_set():
                 return
             with store.lock("beside_others"):
                 batch = set(names[start : start + _BATCH_CHUNKS])
-                store.chunks.copy_runs(store.chunks, batch & runs)
-                for _ in store.chunks.copy_all(store.chunks, sorted(batch - runs)):
+                store.chunks.copy_runs(store.chunks, batch & pinned)
+                for _ in store.chunks.copy_all(store.chunks, sorted(batch - pinned)):
                     pass
         store.origin.end()
         log.info("all chunks are copied from the source")

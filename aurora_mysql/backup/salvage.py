@@ -90,8 +90,7 @@ class Salvage:
         Raises:
             StorageError: there is neither an intact checkpoint nor the beginning of the log.
         """
-        found = self._manifests.read_all(CHECKPOINTS, self._cluster_id).values()
-        checkpoints = map(Checkpoint.omit_optional_runs, found)
+        checkpoints = self._manifests.read_all(CHECKPOINTS, self._cluster_id).values()
         intact = filter(self.is_intact, sorted(checkpoints, key=lambda checkpoint: checkpoint.lsn, reverse=True))
         base = next(intact, Checkpoint(ZERO_LSN, 0, 1, self._cluster_id, ()))
         state = _find_last_commit(base, self._read_tail(base))
@@ -131,7 +130,7 @@ class Salvage:
 
     def snapshots(self) -> list[Checkpoint]:
         """Return the snapshots, except those that keep chunks for a clone, which reads only the old bucket."""
-        found = map(Checkpoint.omit_optional_runs, self._manifests.read_all(SNAPSHOTS, None).values())
+        found = self._manifests.read_all(SNAPSHOTS, None).values()
         return sorted((one for one in found if not one.name.startswith(SNAPSHOT_PREFIX)), key=lambda one: one.name)
 
     def is_intact(self, state: Checkpoint) -> bool:

@@ -66,9 +66,7 @@ def iter_known_references(states: Sequence[Checkpoint], read: ReadIndex) -> Iter
 
     The result has a lost index chunk, but not the chunks that it names. It is for checks, and never permits a deletion.
     """
-    # A pin of runs has no root, and may name parts that are not stored yet.
-    stored = (state if state.runs and state.runs.root else state.omit_optional_runs() for state in states)
-    yield {name for state in stored for name in state.listed_chunks}
+    yield {name for state in states for name in state.stored_chunks}
     for versions in itertools.zip_longest(*(get_index(state.chunks) for state in states)):
         names = set[str]()
         for version in set(filter(None, versions)):
@@ -111,7 +109,7 @@ class ChunkListing:
     def find_missing(self, state: Checkpoint) -> set[str]:
         """Return the missing chunks of `state`, without those that only a missing index chunk names."""
         parts = map(self._find_missing_in, self._stored.intersection(get_index(state.chunks)))
-        return (set(state.omit_optional_runs().listed_chunks) - self._stored).union(*parts)
+        return (set(state.stored_chunks) - self._stored).union(*parts)
 
     def _find_missing_in(self, name: str) -> set[str]:
         if name not in self._missing_by_part:

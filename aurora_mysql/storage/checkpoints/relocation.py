@@ -114,7 +114,7 @@ class Relocation:
         for name in self._chunks.copy_all(self._store.chunks, names):
             self._copied.add(name)
             self._progress(1)
-        if self._chunks.copy_runs(self._store.chunks, runs := set(state.optional_chunks) - self._copied):
+        if self._chunks.copy_runs(self._store.chunks, runs := set(state.pinned_run_chunks) - self._copied):
             self._copied |= runs
 
     def _copy_redo(self, *, allow_missing: bool) -> None:

@@ -15,7 +15,7 @@ from aurora_mysql.storage.chunks.store import ChunkScrubStats
 
 
 class _Progress(NamedTuple):
-    """The chunks that every zone has, and the optional ones, which may have reached only some zones."""
+    """The chunks that every zone has, and the pinned parts, which may have reached only some zones."""
 
     replicated: set[str]
     attempted: set[str]
@@ -129,5 +129,5 @@ class StoreRepair:
         for name in set(state.all_chunks) - done.replicated:
             chunks.replicate(name)
             done.replicated.add(name)
-        chunks.copy_runs(chunks, set(state.optional_chunks) - done.replicated - done.attempted)
-        done.attempted.update(state.optional_chunks)
+        chunks.copy_runs(chunks, set(state.pinned_run_chunks) - done.replicated - done.attempted)
+        done.attempted.update(state.pinned_run_chunks)

@@ -23,8 +23,6 @@ MIN_CHECKPOINTS = 2
 #: Restoring an instant replays redo that spans at most this fraction of its age (or one checkpoint interval).
 REPLAY_SHARE = 0.5
 
-#: The runs of all checkpoints may have this many times the chunks of the newest ones.
-_RUNS_FACTOR = 3
 #: Checkpoints of runs that only shorten a replay may add this many times the chunks of the largest, or a minimum.
 _EXTRA_FACTOR, _MIN_EXTRA_CHUNKS = 3, 1024
 
@@ -93,17 +91,6 @@ def choose_expired(
     base_lsn = max((point.lsn for point in complete if point.time_us <= now_us - window_us), default=0)
     readable_lsns, oldest_lsn = {point.lsn for point in readable}, min((base_lsn, *kept))
     return {lsn for lsn in lsns if lsn not in kept and (lsn in readable_lsns or lsn < oldest_lsn)}
-
-
-def choose_without_runs(checkpoints: Iterable[Checkpoint]) -> list[Checkpoint]:
-    """Return the older checkpoints that should give up their runs, because merges have replaced too many of those."""
-    with_runs = sorted((one for one in checkpoints if one.optional_chunks), key=lambda one: one.lsn, reverse=True)
-    kept = set[str]()
-    for position, checkpoint in enumerate(with_runs):
-        kept.update(checkpoint.run_chunks)
-        if position >= MIN_CHECKPOINTS and len(kept) > _RUNS_FACTOR * len(with_runs[0].run_chunks):
-            return with_runs[position:]
-    return []
 
 
 def choose_too_large(checkpoints: Iterable[Checkpoint]) -> set[Lsn]:

@@ -1,7 +1,7 @@
 """Store checkpoints and snapshots. Each is a list of chunks, described by a manifest in every blob store.
 
-A checkpoint is an instance's DuckDB file at an LSN, and expires as the retention window moves. A snapshot has a name,
-may include redo on top of the file, and stays until it is deleted.
+A checkpoint has the database at an LSN, and expires as the retention window moves. A snapshot has a name, may include
+redo on top of a checkpoint, and stays until it is deleted.
 """
 
 from __future__ import annotations
@@ -32,7 +32,6 @@ from aurora_mysql.storage.checkpoints.retention import (
     Retention,
     choose_expired,
     choose_too_large,
-    choose_without_runs,
     correct_times,
     find_conversion,
     needs_empty_database,
@@ -435,7 +434,6 @@ class CheckpointStore:
             StorageError: the name is invalid or in use, a chunk is damaged, or fewer than two stores accepted it.
         """
         self.check_new_name(name)
-        snapshot = snapshot.omit_optional_runs()
         if not self.name_lists.should_index(len(snapshot.chunks)):
             snapshot = dataclasses.replace(snapshot, chunks=tuple(snapshot.chunks))
         with self.pin(lambda _: snapshot):
@@ -556,7 +554,7 @@ class CheckpointStore:
         return {lsn for lsn, count in self.manifests.count_stores_by_lsn().items() if count == len(self._stores)}
 
     def _apply_retention(self, now_us: int) -> tuple[list[Checkpoint], list[Checkpoint]]:
-        """Drop the checkpoints and runs that have expired. Return the retained states and the dropped ones."""
+        """Drop the checkpoints that have expired. Return the retained states and the dropped ones."""
         checkpoints, window_us = self._read_checkpoints(), round(self.retention.window_s * 1e6)
         clock = self.clock.read_history()
         points = correct_times(to_points(checkpoints), clock, now_us)
@@ -568,22 +566,7 @@ class CheckpointStore:
         keys = {f"{CHECKPOINTS}/{to_manifest_name(lsn)}.json" for lsn in expired}
         self.manifests.drop(CHECKPOINTS, lambda key: key in keys or key.endswith(".tmp"))
         retained = [one for one in checkpoints if one.lsn not in expired]
-        reduced = {one.lsn: one for one in choose_without_runs(retained) if self._try_remove_runs(one)}
-        retained = [one.omit_optional_runs() if one.lsn in reduced else one for one in retained]
-        return retained, [*reduced.values(), *(one for one in checkpoints if one.lsn in expired)]
-
-    def _try_remove_runs(self, checkpoint: Checkpoint) -> bool:
-        # A manifest that only one zone has may be of another history, and must not spread.
-        if self.manifests.count_stores_by_lsn().get(checkpoint.lsn, 0) < write_quorum(self._stores):
-            return False
-        # If a store misses this write, the later time tells the two manifests apart.
-        reduced = dataclasses.replace(checkpoint, runs=None, created_us=checkpoint.created_us + 1)
-        try:
-            self.manifests.write(CHECKPOINTS, to_manifest_name(checkpoint.lsn), reduced)
-        except StorageError as error:
-            log.warning("the checkpoint at LSN %d keeps its row store for now: %s", checkpoint.lsn, error)
-            return False
-        return True
+        return retained, [one for one in checkpoints if one.lsn in expired]
 
     def _gc_lock(self) -> LocalGcLock | DistributedGcLock:
         if self._is_local:

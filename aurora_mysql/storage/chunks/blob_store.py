@@ -27,7 +27,7 @@ ARCHIVE_PREFIX = "redo"
 BACKUP_PREFIXES = ("checkpoints", "snapshots", ARCHIVE_PREFIX, "chunks")
 #: An empty object with this suffix says that the object without it was read, and was damaged.
 DAMAGED_SUFFIX = ".damaged"
-#: Archived redo and optional runs leave this share of a disk free, up to the maximum, so that its commits continue.
+#: Archived redo and runs that no checkpoint needs leave this share of a disk free for commits, up to the maximum.
 _RESERVED_SHARE, _MAX_RESERVED_BYTES = 0.1, 8 << 30
 
 

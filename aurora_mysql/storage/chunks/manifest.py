@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import logging
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass, field, fields, replace
+from dataclasses import asdict, dataclass, field, fields
 from typing import NotRequired, TypedDict
 from zlib import crc32
 
@@ -44,8 +44,8 @@ class SharedRuns:
         parts: the chunks of their files.
         redo: the chunks of the redo that brings them to `base_lsn`.
         indexed_tables: unused, but a stored manifest may have it.
-        has_all_tables: they are the checkpoint's only form of the rows. Otherwise they are just its large tables.
-        size_bytes: the size of their files, if they have all tables.
+        has_all_tables: they are the checkpoint's only form of the rows. It is False in a pin.
+        size_bytes: the size of their files.
     """
 
     root: str
@@ -77,7 +77,7 @@ class Checkpoint:
         proved: a process has read all tables of the file. The first release did not.
         checked: the blocks in which the file differs from a proved or checked one were verified.
         formats: the formats that its reader must support, stored as a `Requirement`.
-        runs: the rows in the row store's format. Those beside a DuckDB file can be built again from it.
+        runs: the rows in the row store's format, unless the file is DuckDB's.
     """
 
     lsn: Lsn
@@ -123,7 +123,7 @@ class Checkpoint:
     @property
     def all_chunks(self) -> tuple[str, ...]:
         """All chunks that it needs, beginning with its index chunks. Raises StorageError if one can't be read."""
-        return (*get_index(self.chunks), *self.chunks, *self.redo, *self.omit_optional_runs().run_chunks)
+        return (*get_index(self.chunks), *self.chunks, *self.redo, *self.stored_run_chunks)
 
     @property
     def listed_chunks(self) -> tuple[str, ...]:
@@ -135,12 +135,18 @@ class Checkpoint:
         return () if self.runs is None else (*self.runs.parts, *self.runs.redo)
 
     @property
-    def optional_chunks(self) -> tuple[str, ...]:
-        """The chunks that it retains but can do without, so their loss must stop no restore and no copy."""
-        return () if self.has_only_runs else self.run_chunks
+    def pinned_run_chunks(self) -> tuple[str, ...]:
+        """The `run_chunks` of a pin of runs. It has no root, and may name parts that are not stored yet."""
+        return () if self.runs is None or self.runs.root else self.run_chunks
 
-    def omit_optional_runs(self) -> Checkpoint:
-        return self if self.has_only_runs else replace(self, runs=None)
+    @property
+    def stored_run_chunks(self) -> tuple[str, ...]:
+        return () if self.pinned_run_chunks else self.run_chunks
+
+    @property
+    def stored_chunks(self) -> tuple[str, ...]:
+        """The `listed_chunks` that must exist."""
+        return (*(get_index(self.chunks) or self.chunks), *self.redo, *self.stored_run_chunks)
 
 
 def encode_manifest(checkpoint: Checkpoint) -> bytes:

@@ -17,7 +17,7 @@ def reencode(state: Checkpoint, source: ChunkStore, target: ChunkStore, progress
     Raises:
         StorageError: a chunk is lost, or too few stores accepted one.
     """
-    runs = state.omit_optional_runs().runs
+    runs = state.runs
     names = list(dict.fromkeys((*state.chunks, *state.redo, *(() if runs is None else runs.redo))))
     copies: dict[str, str] = {}
     for name, copy in zip(names, target.put_all(source.get_all(names)), strict=True):

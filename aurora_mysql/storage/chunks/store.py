@@ -192,7 +192,7 @@ class ChunkStore:
         return self._map_ordered(copy, names, max(store.concurrency for store in stores))
 
     def copy_runs(self, source: ChunkStore, names: Iterable[str]) -> bool:
-        """Copy chunks of optional runs, and return False if one was lost or refused. Raises ChunkUnavailableError."""
+        """Copy pinned parts of runs, and return False if one was lost or refused. Raises ChunkUnavailableError."""
 
         def try_copy(name: str) -> bool:
             try:

@@ -79,7 +79,7 @@ def test_redo_limit_determines_the_floor_lsn(segments: list[tuple[int, int]], li
 
 
 def with_base(lsn: int, base: object, *, chunks: int = 2000, proved: bool = False) -> Checkpoint:
-    runs = SharedRuns("", (f"own-{lsn}", *(f"{base}-{number}" for number in range(chunks))), has_all_tables=True)
+    runs = SharedRuns("root", (f"own-{lsn}", *(f"{base}-{number}" for number in range(chunks))), has_all_tables=True)
     return Checkpoint(lsn, 1, 1, "cluster", (), proved=proved, runs=runs)
 
 
