@@ -45,6 +45,8 @@ _LOCK_CHECK_INTERVAL_S = 0.1
 #: A conversion that fails, as for lack of space, is later tried only with the regular checkpoints.
 _CHECKPOINT_REQUEST_S = 60.0
 _RETRY_S, _RETRY_AFTER_DIFFERENCE_S = 10.0, 3600.0
+#: The save of a difference waits this long for a schema change or a catch-up. A regular save follows in any case.
+_SAVE_TIMEOUT_S = 5.0
 #: After a failed build, the next one also waits this many times as long as that one took.
 _RETRY_FACTOR = 10
 #: The applier adds this many bytes of a new copy between two of its batches.
@@ -112,9 +114,9 @@ class CopyKeeper:
     async def record_difference(self, table: Table) -> None:
         """Keep the table's runs out of checkpoints until a comparison succeeds, also after a restart."""
         store = self._engine.row_store
-        if (stored := store.table(table.id)) is not None and stored.copy is not None:
-            stored.copy.is_verified, self.differing = False, _name(table)
-            await store.saver.save(timeout_s=0)
+        if store.mark_unverified(table.storage_name):
+            self.differing = _name(table)
+            await store.saver.save(timeout_s=_SAVE_TIMEOUT_S)
 
     async def verify_tables(self) -> None:
         """Compare the unverified tables now. Raises CheckpointBlockedError if one of them remains unverified."""

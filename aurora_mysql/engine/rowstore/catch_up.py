@@ -76,6 +76,8 @@ class CatchUp:
         has_recent_redo: bool,
     ) -> None:
         self._has_recent_redo = has_recent_redo
+        # Only an instance with recent redo verifies a table. Without such a table, the save may precede old redo.
+        self._may_trust_redo = saved.is_shared or any(one.is_verified for one in saved.tables)
         self._saved, self._redo, self._workers, self._first_live_lsn = saved, redo, workers, position[0] + 1
         self._file, self._failed_reads = file, 0
         self._is_proved = saved.is_shared or (saved.lsn, saved.commit_time_us) == position
@@ -237,7 +239,8 @@ class CatchUp:
             if table.id not in self._tables:
                 layout = StoreLayout(TableKeys(table))
                 copy = TableCopy.create_empty(self._file, self._workers, self._saved.store, layout, lsn)
-                copy.is_verified = self._has_recent_redo or table.storage_name in self._workers.column_store.uncopied
+                is_uncopied = table.storage_name in self._workers.column_store.uncopied
+                copy.is_verified = self._may_trust_redo and (self._has_recent_redo or is_uncopied)
                 new[table.id] = _Behind(copy, lsn)
                 self.storage_names.add(table.storage_name)
         # The other copies of such a storage would miss its later rows.

@@ -144,6 +144,13 @@ class RowStore:
         tables = list(self._tables.values())
         return [one for one in tables if (copy := one.copy) is not None and copy.is_complete and not copy.is_verified]
 
+    def mark_unverified(self, storage_name: str) -> bool:
+        """Mark a table and its drafts, which have the same rows. Return False if the store has none of them."""
+        tables = [one for one in self._tables.values() if one.keys.table.storage_name == storage_name]
+        for copy in (copies := [one.copy for one in tables if one.copy is not None]):
+            copy.is_verified = False
+        return bool(copies)
+
     def _estimate_rows(self, stored: TableRows) -> int:
         return self._sizes[stored.keys.table.storage_name]
 

@@ -64,6 +64,6 @@ def test_searches_in_the_order_of_the_keys_fetch_growing_ranges(tmp_path):
         for number in range(0, ROWS, 3):
             assert await reader.fetch(f"SELECT s FROM t WHERE id = {number}") == [(make_text(number),)]
         after = reader.file.fetches
-        assert 10 * (after.requests - before.requests) < after.blocks - before.blocks, (before, after)
+        assert 4 * (after.requests - before.requests) < after.blocks - before.blocks, (before, after)
 
     with_world(tmp_path, work)

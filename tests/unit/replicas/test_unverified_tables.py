@@ -4,6 +4,7 @@ import pytest
 
 from aurora_mysql.engine.copy_policy import Absence
 from aurora_mysql.engine.rowstore.store_file import FILE_NAME
+from aurora_mysql.engine.rowstore.table_copy import TableCopy
 from aurora_mysql.errors import CheckpointBlockedError
 from aurora_mysql.storage.cache.block_file import INCOMPLETE_MARKER
 from aurora_mysql.util.formats import READABLE_FORMATS, Format
@@ -135,5 +136,28 @@ def test_tables_of_redo_before_the_conversion_are_loaded_from_duckdb(tmp_path):
         await writer.run("CREATE TABLE later (id INT PRIMARY KEY)")
         await reader.follow()
         assert reader.get_stored("later").readable is not None and reader.loads == ["t"]
+
+    with_run_world(tmp_path, work)
+
+
+def test_a_save_from_before_the_conversion_takes_later_tables_from_the_checkpoint(tmp_path, monkeypatch):
+    async def work(world):
+        writer = await world.add("writer")
+        await writer.run("CREATE TABLE t (id INT PRIMARY KEY, k INT, s TEXT, KEY (k))")
+        await writer.insert(0, 100)
+        reader = await world.add("reader")
+        await reader.save()
+        await reader.stop()
+        await writer.run("CREATE TABLE later (id INT PRIMARY KEY)")
+        await writer.run("INSERT INTO later VALUES (7)")
+        await writer.checkpointer.take()
+
+        replayed, create = [], TableCopy.create_empty
+        monkeypatch.setattr(TableCopy, "create_empty", lambda *given: replayed.append(create(*given)) or replayed[-1])
+        (reader.path / INCOMPLETE_MARKER).touch()
+        await reader.start()
+        await reader.warm()
+        assert await reader.fetch("SELECT id FROM later WHERE id = 7") == [(7,)]
+        assert [one.is_dropped for one in replayed] == [True]
 
     with_run_world(tmp_path, work)
