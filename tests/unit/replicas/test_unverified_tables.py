@@ -11,6 +11,7 @@ from aurora_mysql.util.formats import READABLE_FORMATS, Format
 from replicas.shared_runs import RunAdopter
 from tests.support.run_world import manual_reviews, with_run_world  # noqa: F401
 from tests.support.sharing_world import small_limits  # noqa: F401
+from tests.unit.engine.rowstore.test_drafts import begin_with_columns
 
 
 async def load_without_a_row(instance):
@@ -159,5 +160,17 @@ def test_a_save_from_before_the_conversion_takes_later_tables_from_the_checkpoin
         await reader.warm()
         assert await reader.fetch("SELECT id FROM later WHERE id = 7") == [(7,)]
         assert [one.is_dropped for one in replayed] == [True]
+
+    with_run_world(tmp_path, work)
+
+
+def test_a_difference_also_counts_for_a_draft_of_the_table(tmp_path):
+    async def work(world):
+        writer = await world.add_writer()
+        _, draft = await begin_with_columns(writer, "added")
+        await writer.engine.copy_keeper.record_difference(writer.get_table())
+        await draft.commit()
+        await writer.settle()
+        assert writer.engine.row_store.list_unverified() == [writer.get_stored()]
 
     with_run_world(tmp_path, work)
