@@ -76,7 +76,8 @@ class CatchUp:
         has_recent_redo: bool,
     ) -> None:
         self._has_recent_redo = has_recent_redo
-        # Only an instance with recent redo verifies a table. Without such a table, the save may precede old redo.
+        # An instance verifies tables only after it has replayed all redo of earlier releases. If a local save has no
+        # verified table, such redo may still follow it.
         self._may_trust_redo = saved.is_shared or any(one.is_verified for one in saved.tables)
         self._saved, self._redo, self._workers, self._first_live_lsn = saved, redo, workers, position[0] + 1
         self._file, self._failed_reads = file, 0

@@ -109,7 +109,7 @@ class ChunkListing:
     def find_missing(self, state: Checkpoint) -> set[str]:
         """Return the missing chunks of `state`, without those that only a missing index chunk names."""
         parts = map(self._find_missing_in, self._stored.intersection(get_index(state.chunks)))
-        return (set(state.stored_chunks) - self._stored).union(*parts)
+        return (state.stored_chunks - self._stored).union(*parts)
 
     def _find_missing_in(self, name: str) -> set[str]:
         if name not in self._missing_by_part:

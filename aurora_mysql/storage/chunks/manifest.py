@@ -123,7 +123,8 @@ class Checkpoint:
     @property
     def all_chunks(self) -> tuple[str, ...]:
         """All chunks that it needs, beginning with its index chunks. Raises StorageError if one can't be read."""
-        return (*get_index(self.chunks), *self.chunks, *self.redo, *self.stored_run_chunks)
+        run_chunks = () if self.pinned_run_chunks else self.run_chunks
+        return (*get_index(self.chunks), *self.chunks, *self.redo, *run_chunks)
 
     @property
     def listed_chunks(self) -> tuple[str, ...]:
@@ -140,13 +141,9 @@ class Checkpoint:
         return () if self.runs is None or self.runs.root else self.run_chunks
 
     @property
-    def stored_run_chunks(self) -> tuple[str, ...]:
-        return () if self.pinned_run_chunks else self.run_chunks
-
-    @property
-    def stored_chunks(self) -> tuple[str, ...]:
+    def stored_chunks(self) -> set[str]:
         """The `listed_chunks` that must exist."""
-        return (*(get_index(self.chunks) or self.chunks), *self.redo, *self.stored_run_chunks)
+        return set(self.listed_chunks).difference(self.pinned_run_chunks)
 
 
 def encode_manifest(checkpoint: Checkpoint) -> bytes:
