@@ -34,7 +34,7 @@ pub struct Options {
     pub filter_kind: FilterKind,
     /// Otherwise all entries have the same LSN, and a key has only one.
     pub has_lsns: bool,
-    /// The run is the oldest of its tree, so it has most of the bytes and is seldom rewritten.
+    /// A load or a merge writes the oldest run of a tree, which has most of the bytes and is seldom rewritten.
     pub is_base: bool,
 }
 

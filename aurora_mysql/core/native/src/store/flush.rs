@@ -209,8 +209,8 @@ impl Store {
         let has_lsns = changes.iter().any(|change| change.lsn != changes[0].lsn);
         let (stored, is_loading) = (table.data.trees.copy_tree(0), table.data.is_loading.load(SeqCst));
         let open = |id| {
-            let is_base = stored.runs.is_empty() && !is_loading;
-            RunWriter::new(self.file.clone(), Options { filter_kind: choose_filter_kind(id), has_lsns, is_base })
+            let options = Options { filter_kind: choose_filter_kind(id), has_lsns, is_base: false };
+            RunWriter::new(self.file.clone(), options)
         };
         let (mut writer, mut effect, mut old_bytes) = (open(0), Effect::default(), 0);
         let (stored_pieces, mut pieces) = (table.data.trees.copy_tree(PIECES), PieceWriter::new(open(PIECES)));
