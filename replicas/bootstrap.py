@@ -27,6 +27,7 @@ from aurora_mysql.redo.header import find_commit_time
 from aurora_mysql.storage.cache.block_file import INCOMPLETE_MARKER, BlockFile, is_reusable
 from aurora_mysql.storage.cache.fetcher import ChunkFetcher
 from aurora_mysql.storage.cache.worker import CacheWorker, hydrate
+from aurora_mysql.storage.checkpoints.missing_chunks import is_complete
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.quorum.layout import Record
 from aurora_mysql.util import path_checks
@@ -203,7 +204,7 @@ def _verify_replacement(directory: Path, source: _Source, check: RebuildCheck | 
         raise StorageError("the redo that must follow it can't be read yet")
     if source.checkpoint is None or not (source.is_lazy and is_stale):
         check.verify(source.checkpoint)
-    elif check.store.chunks.list_stored().issuperset(source.checkpoint.all_chunks):
+    elif is_complete(source.checkpoint, None, check.store.chunks):
         check.verify_redo(source.checkpoint.lsn)
     else:
         raise StorageError("a zone lacks one of its chunks")

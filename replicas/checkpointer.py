@@ -7,7 +7,7 @@ import dataclasses
 import logging
 import shutil
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import ExitStack, asynccontextmanager, suppress
 from functools import partial
 
@@ -15,9 +15,11 @@ from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.rowstore.shared_files import SharedFiles
 from aurora_mysql.errors import CheckpointBlockedError, DamagedFileError, StorageError
 from aurora_mysql.storage.cache.upload import upload_checkpoint
+from aurora_mysql.storage.checkpoints.missing_chunks import can_list_at_once
 from aurora_mysql.storage.checkpoints.retention import is_mostly_new, is_proof_due, list_changed_chunks
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.checkpoints.sweep import Sweeper
+from aurora_mysql.storage.chunks.chunk_set import count_parts
 from aurora_mysql.util.lsn import Lsn
 from aurora_mysql.util.shielding import run_shielded
 from aurora_mysql.util.threads import ThreadPool, create_on_thread
@@ -32,8 +34,8 @@ log = logging.getLogger(__name__)
 IN_PROGRESS_MARKER = "checkpoint.copy"
 #: A file of up to this size is proved at every checkpoint, and costs any instance about the same to store.
 SMALL_FILE_BYTES = 64 << 20
-#: Proofs of larger files may use this share of a core. Short proofs are exempt.
-_PROOF_CPU_SHARE, _SHORT_PROOF_S = 0.1, 5.0
+#: Proofs of larger files may use this share of a core. Short proofs are exempt, and the pause is limited.
+_PROOF_CPU_SHARE, _SHORT_PROOF_S, _MAX_PROOF_PAUSE_S = 0.1, 5.0, 3600.0
 #: After this many blocked or damaged checkpoints in a row, another instance should try.
 _MAX_FAILURES = 3
 #: Release 0.6 may have left this directory of temporary files.
@@ -47,10 +49,14 @@ class Checkpointer:
     compared its runs with DuckDB's tables, it is the DuckDB file instead.
 
     Each is checked before it is published. A proof reads all rows: at once if that costs little more, and otherwise in
-    the background. The store keeps the newest proved checkpoint and all later redo.
+    the background. The store keeps the newest proved checkpoint and all later redo. The proof of large runs reads
+    `proof_bytes_per_s`, if that is given, and continues where an earlier process has stopped.
     """
 
-    def __init__(self, engine: Engine, store: CheckpointStore, read_redo: ReadRedo | None = None) -> None:
+    def __init__(
+        self, engine: Engine, store: CheckpointStore, read_redo: ReadRedo | None = None, proof_bytes_per_s: int = 0
+    ) -> None:
+        self._proof_bytes_per_s = proof_bytes_per_s
         shared = engine.row_store.file.shared
         self._runs = RunCheckpoints(engine, shared, read_redo) if shared and read_redo else None
         if read_redo is None and engine.columnar_copies.may_drop:
@@ -154,7 +160,8 @@ class Checkpointer:
         await self._engine.copy_keeper.verify_tables()
         async with self._pinning(partial(runs.upload, *await runs.export())) as new:
             base = await asyncio.to_thread(store.find_newest, lambda one: one.is_verified and one.has_only_runs)
-            is_proved = base is None or self._should_prove_now(new, base, needs_proof)
+            added = await asyncio.to_thread(_count_new_chunks, new, base)
+            is_proved = base is None or await asyncio.to_thread(self._should_prove_now, new, base, needs_proof)
             await (self._prove(new) if is_proved else verify_checkpoint(store, new, self._engine.directory, ()))
             new = dataclasses.replace(new, created_us=time.time_ns() // 1000, proved=is_proved, checked=not is_proved)
             runs.record_checkpoint(new)
@@ -162,7 +169,6 @@ class Checkpointer:
         if is_first:
             log.info("the checkpoints are runs from now on")
         self._engine.copy_keeper.allow_drops()
-        added = len(set(new.all_chunks).difference(() if base is None else base.all_chunks))
         _log_checkpoint(new, added, began_s)
 
     async def _publish_file(self, needs_proof: bool) -> None:
@@ -186,6 +192,8 @@ class Checkpointer:
         _log_checkpoint(new, len(changed), began_s)
 
     def _should_prove_now(self, new: Checkpoint, base: Checkpoint, needs_proof: bool) -> bool:
+        if new.has_only_runs and new.is_large and not (self._is_suspect and can_list_at_once([new])):
+            return False  # it would hold up the checkpoints for minutes or days
         if new.data_bytes <= SMALL_FILE_BYTES or self._is_suspect:
             return True
         return self._may_prove() and (needs_proof or is_mostly_new(new, base))
@@ -193,11 +201,11 @@ class Checkpointer:
     def _may_prove(self) -> bool:
         return time.monotonic() >= self._next_proof_s and (self.proof is None or self.proof.done())
 
-    async def _prove(self, checkpoint: Checkpoint) -> None:
-        cpu_s = await verify_checkpoint(self._store, checkpoint, self._engine.directory, None)
+    async def _prove(self, checkpoint: Checkpoint, bytes_per_s: int = 0) -> None:
+        cpu_s = await verify_checkpoint(self._store, checkpoint, self._engine.directory, None, bytes_per_s)
         self._is_suspect = False
         if cpu_s > _SHORT_PROOF_S:
-            self._next_proof_s = time.monotonic() + cpu_s / _PROOF_CPU_SHARE
+            self._next_proof_s = time.monotonic() + min(cpu_s / _PROOF_CPU_SHARE, _MAX_PROOF_PAUSE_S)
 
     async def _prove_if_due(self, is_needed: bool) -> None:
         store = self._store
@@ -206,7 +214,7 @@ class Checkpointer:
                 if newest is None:
                     return
                 try:
-                    await self._prove(newest)
+                    await self._prove(newest, self._proof_bytes_per_s if newest.is_large else 0)
                 except DamagedFileError as error:
                     self._is_suspect, self._failures = True, _MAX_FAILURES
                     count = await asyncio.to_thread(store.withdraw_unproved)
@@ -225,10 +233,15 @@ class Checkpointer:
         newest = store.find_newest(lambda _: True)
         proved = store.find_newest(lambda one: one.proved and bool(store.select_complete([one])))
         now_us, window_us = time.time_ns() // 1000, round(store.retention.window_s * 1e6)
-        if newest is None or not (is_needed or is_proof_due(newest, proved, now_us, window_us)):
+        is_unfinished = store.proofs.find_unfinished(store.summarize()) is not None
+        if newest is None or not (is_needed or is_unfinished or is_proof_due(newest, proved, now_us, window_us)):
             return None
+
+        def choose(kept: Sequence[Checkpoint]) -> Checkpoint:
+            return store.proofs.find_unfinished(store.select_complete(kept)) or (kept[0] if kept else newest)
+
         # A proof of a large database takes so long that the redo since its checkpoint could fill the six copies.
-        return pins.enter_context(store.pin(lambda kept: kept[0] if kept else newest, keeps_redo=False))
+        return pins.enter_context(store.pin(choose, keeps_redo=False))
 
     @asynccontextmanager
     async def _pinning[T](self, work: Callable[[ExitStack], T]) -> AsyncIterator[T]:
@@ -243,6 +256,15 @@ class Checkpointer:
             yield result
         finally:
             await run_shielded(asyncio.to_thread(pins.close), (StorageError, OSError))
+
+
+def _count_new_chunks(new: Checkpoint, base: Checkpoint | None) -> int:
+    if base is None or new.runs is None:
+        return new.estimate_chunks()
+    others = {*new.chunks, *new.runs.redo, *new.runs.index}.difference(base.listed_names)
+    with suppress(StorageError):  # the base may have expired, and the number is only logged
+        return len(others) + sum(map(count_parts, new.runs.select_new_files(base.runs)))
+    return len(others)
 
 
 def _log_checkpoint(new: Checkpoint, added_chunks: int, began_s: float) -> None:

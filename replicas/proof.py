@@ -59,11 +59,12 @@ _CHECKSUM_SEED, _CHECKSUM_FACTOR = 5381, 0xBF58476D1CE4E5B9
 
 
 async def verify_checkpoint(
-    store: CheckpointStore, checkpoint: Checkpoint, directory: Path, changed: Sequence[int] | None
+    store: CheckpointStore, checkpoint: Checkpoint, directory: Path, changed: Sequence[int] | None, bytes_per_s: int = 0
 ) -> float:
     """Check the `changed` chunks of the stored and pinned `checkpoint`, or prove all of it if that is None.
 
-    DuckDB may spill below `directory`. Return the CPU time used, in seconds.
+    DuckDB may spill below `directory`. A proof of runs with a rate of `bytes_per_s` also stores its progress.
+    Return the CPU time used, in seconds.
 
     Raises:
         DamagedFileError: the file is damaged or holds another state. StorageError: it can't be read.
@@ -72,6 +73,7 @@ async def verify_checkpoint(
     time_us = checkpoint.time_us if 0 < checkpoint.base_lsn == checkpoint.lsn else 0
     arguments = [str(directory / "checkpoint"), str(checkpoint.base_lsn), str(time_us)]
     arguments += ["--volume", str(store.directory), "--medium", store.location.backend.to_json()]
+    arguments += ["--bytes-per-s", str(bytes_per_s)]
     key_line = b"\n" if store.root is None else store.root.to_line()
     process = await asyncio.create_subprocess_exec(
         *subprocesses.module_command("replicas.proof", *arguments),
@@ -154,8 +156,8 @@ def _verify_stored(
     checkpoint = decode_manifest(manifest, "the new manifest", store.chunks.read_index)
     if checkpoint.has_only_runs:
         with tempfile.TemporaryDirectory(prefix=PROOF_PREFIX, dir=options.file.parent) as directory:
-            is_proof = changed is None
-            return asyncio.run(_verify_runs(store, checkpoint, Path(directory), options.time_us, is_proof=is_proof))
+            bytes_per_s = options.bytes_per_s if changed is None else None
+            return asyncio.run(_verify_runs(store, checkpoint, Path(directory), options.time_us, bytes_per_s))
     file = StoredFile(ChunkFetcher(store), checkpoint.chunks, checkpoint.size_bytes)
     pages = {page for index in changed or () for page in list_pages(index * CHUNK_BYTES, (index + 1) * CHUNK_BYTES)}
     if is_large := bool(get_index(checkpoint.chunks)):
@@ -176,19 +178,26 @@ def _verify_stored(
 
 
 async def _verify_runs(
-    store: CheckpointStore, checkpoint: Checkpoint, directory: Path, time_us: int, *, is_proof: bool
+    store: CheckpointStore, checkpoint: Checkpoint, directory: Path, time_us: int, bytes_per_s: int | None
 ) -> None:
-    """Open the checkpoint as a new instance would. The upload has already checked the new files against their sums."""
+    """Open the checkpoint as a new instance would, and prove it unless `bytes_per_s` is None.
+
+    The upload has already checked the new files against their sums.
+    """
     # Loading the engine would double the time of most other verifications.
     from aurora_mysql.engine.options import EngineOptions  # noqa: PLC0415
+    from replicas.proof_pacing import ProofPacer  # noqa: PLC0415
     from replicas.stored_runs import open_stored_runs, prove_runs  # noqa: PLC0415
 
     options = EngineOptions(duckdb_threads=1, core_threads=1, memory_limit_bytes=_MEMORY_BYTES)
     async with open_stored_runs(store, checkpoint, directory, options) as engine:
         if time_us and time_us != engine.last_commit_time_us:
             raise DamagedFileError(f"its last commit has the time {engine.last_commit_time_us}, not {time_us}")
-        if is_proof:
-            await prove_runs(engine)
+        if bytes_per_s is not None:
+            file, pacer = engine.row_store.file, None
+            if bytes_per_s:
+                pacer = ProofPacer(store.proofs, checkpoint, bytes_per_s, lambda: file.fetches.size_bytes)
+            await prove_runs(engine, pacer)
 
 
 def _exit_with_parent() -> None:
@@ -206,6 +215,7 @@ def main() -> int:
     parser.add_argument("time_us", type=int)
     parser.add_argument("--volume", type=Path, required=True)
     parser.add_argument("--medium", type=ChunkBackend.from_json)
+    parser.add_argument("--bytes-per-s", type=int, default=0)
     options = parser.parse_args()
     root = RootKey.from_line(sys.stdin.buffer.readline())
     os.nice(_NICE)

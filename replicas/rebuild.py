@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from aurora_mysql.errors import StorageError
 from aurora_mysql.storage.cache.fetcher import ChunkFetcher, StoredFile
 from aurora_mysql.storage.cache.geometry import BLOCK_BYTES
+from aurora_mysql.storage.checkpoints.missing_chunks import can_list_at_once, is_complete
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.quorum.layout import Record
 from aurora_mysql.util.lsn import ZERO_LSN, Lsn
@@ -67,6 +68,11 @@ def verify_chunks(store: CheckpointStore, names: Iterable[str]) -> None:
 
 
 def verify_runs(store: CheckpointStore, checkpoint: Checkpoint) -> None:
-    """Read a checkpoint's runs. Raises like :func:`verify_chunks`."""
-    for name in checkpoint.run_chunks:
-        store.chunks.get_packed(name)
+    """Read a checkpoint's runs, unless that would take hours. Raises like :func:`verify_chunks`."""
+    if not can_list_at_once([checkpoint]):
+        # The instance keeps its row store until a listing has found all parts (replicas/warm_up.py).
+        if not is_complete(checkpoint, None, store.chunks):
+            raise StorageError("one of its chunks is missing")
+    elif checkpoint.runs is not None:
+        for name in checkpoint.runs.iter_chunks():
+            store.chunks.get_packed(name)

@@ -8,21 +8,23 @@ import logging
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack
+from dataclasses import replace
 
-from aurora_mysql.core._native import FetchError, StoreError
+from aurora_mysql.core._native import FetchError, Store, StoreError, StoreFullError
 from aurora_mysql.engine.columnstore.applier import AppliedState
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.rowstore.saved_state import Export
-from aurora_mysql.engine.rowstore.shared_files import SharedFiles, list_parts
+from aurora_mysql.engine.rowstore.shared_files import SharedFiles, name_file
 from aurora_mysql.errors import CheckpointBlockedError, DamagedFileError, StorageError
 from aurora_mysql.redo.archive import archive
 from aurora_mysql.redo.header import find_first_lsn
+from aurora_mysql.storage.checkpoints.missing_chunks import can_list_at_once
 from aurora_mysql.storage.checkpoints.store import Checkpoint
 from aurora_mysql.storage.chunks.codec import CHUNK_BYTES
-from aurora_mysql.storage.chunks.manifest import SharedRuns
+from aurora_mysql.storage.chunks.shared_runs import SharedRuns
 from aurora_mysql.storage.quorum.layout import Record
 from aurora_mysql.util.formats import Format
-from aurora_mysql.util.lsn import Lsn
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 from replicas.shared_runs import ReadRedo
 
 log = logging.getLogger(__name__)
@@ -64,11 +66,22 @@ class RunCheckpoints:
         await asyncio.to_thread(file.create)
         if file.store is not None:
             file.store.advance(*file.position)
+            if self._shared.is_overflowing:
+                await asyncio.to_thread(self._write_pages, file.store)
         if (export := await self._engine.row_store.exporter.export(_EXPORT_WAIT_S)) is None:
             raise CheckpointBlockedError("the row store doesn't have all tables")
         if not export.is_verified:  # a table was loaded during the wait
             raise CheckpointBlockedError("the runs of a table have not been compared with its columnar copy yet")
         return export, await self._engine.describe_state()
+
+    def _write_pages(self, store: Store) -> None:
+        try:
+            self._shared.write_pages(store)
+        except (FetchError, StoreFullError) as error:
+            log.info("the next checkpoint groups the files into pages: %s", error)
+        except StoreError as error:
+            self._loop.call_soon_threadsafe(self._engine.row_store.file.on_failure, store, error)
+            raise DamagedFileError(f"the row store is damaged: {error}") from None
 
     def upload(self, export: Export, state: AppliedState, pins: ExitStack, *, is_set_aside: bool = False) -> Checkpoint:
         """Store and pin a checkpoint. This blocks, and any thread may call it. Raises StorageError or OSError.
@@ -78,17 +91,10 @@ class RunCheckpoints:
         store, metadata = self._store, state.metadata
         if store.location.is_bucket:
             store.location.bucket.check_owner(store.cluster_id)
-        # These states may lack all their parts, which could be more than the disk holds.
-        needs_room = not self.is_required or is_set_aside or store.origin.find_store() is not None
-        shortage = self._shared.describe_shortage(export.files) if needs_room else ""
-        self.shortage = shortage if self.is_required else ""
-        if shortage:
-            raise StorageError(shortage)
-        if not self.is_required:
-            log.info("storing the first checkpoint of runs")
         has_loss = not is_set_aside and store.loss_marker.is_set()
+        runs, base = self._pin_runs(export, state.lsn, pins, may_trust=not is_set_aside)
         try:
-            runs = self._upload_runs(export, state.lsn, pins)
+            self._upload_files(export, runs, base, has_loss=has_loss, is_set_aside=is_set_aside)
         except FetchError as error:
             raise StorageError(f"the runs can't be read: {error}") from None
         except StoreError as error:
@@ -113,18 +119,49 @@ class RunCheckpoints:
             runs=runs,
         )
 
-    def _upload_runs(self, export: Export, lsn: Lsn, pins: ExitStack) -> SharedRuns:
-        """Store an export with the redo that brings it to `lsn`, and add their pins."""
+    def _pin_runs(
+        self, export: Export, lsn: Lsn, pins: ExitStack, *, may_trust: bool
+    ) -> tuple[SharedRuns, Checkpoint | None]:
+        """Store the redo that brings an export to `lsn`, and pin both. Also return the last checkpoint, if it is large.
+
+        That checkpoint exists while the pin is added, so no collection can have removed the files that both have.
+        """
         if export.last_lsn > lsn:
             raise StorageError(f"its runs may have rows of the later commit at LSN {export.last_lsn}")
-        store, parts = self._store, tuple(list_parts(export.files))
+        store, root = self._store, base64.b64encode(export.root).decode()
         with store.lock("beside_others") as check:
             redo = tuple(store.chunks.put_all(_archive_redo(self._read_redo, export.next_lsn, lsn)))
-            pins.enter_context(store.pin_runs(parts, redo))
+            runs = replace(self._shared.describe(export.files), root=root, redo=redo, has_all_tables=True)
+            pins.enter_context(store.pin_runs(runs))
+            # An older manifest may be one that a zone has failed to delete.
+            newest_lsn = store.durable_lsn() if may_trust else ZERO_LSN
+            base = store.find_newest(lambda one: one.lsn == newest_lsn and one.has_only_runs)
+            base = base if base is not None and base.is_large else None
             check()
-        self._shared.upload(export.store, export.files)
-        root, size_bytes = base64.b64encode(export.root).decode(), sum([one.size_bytes for one in export.files])
-        return SharedRuns(root, parts, redo, has_all_tables=True, size_bytes=size_bytes)
+        return runs, base
+
+    def _upload_files(
+        self, export: Export, runs: SharedRuns, base: Checkpoint | None, *, has_loss: bool, is_set_aside: bool
+    ) -> None:
+        # A clone's checkpoints leave the unchanged files in its origin, which ends only once they are all copied.
+        has_origin = self._store.origin.find_store() is not None
+        if base is not None and (has_origin or (not has_loss and self._store.select_complete([base]))):
+            doubtful = runs.select_new_files(base.runs)
+        else:
+            self._shared.restore_indexes(export.files)
+            if base is None or can_list_at_once([base]):
+                doubtful = set(runs.iter_files())
+            else:  # only this instance's disk could replace a lost part, and the sweep copies parts between the zones
+                doubtful = runs.select_new_files(base.runs) | {name_file(one) for one in export.files if one.is_local}
+        # These states may lack all their parts, which could be more than the disk holds.
+        needs_room = not self.is_required or is_set_aside or has_origin
+        shortage = self._shared.describe_shortage(export.files, doubtful) if needs_room else ""
+        self.shortage = shortage if self.is_required else ""
+        if shortage:
+            raise StorageError(shortage)
+        if not self.is_required:
+            log.info("storing the first checkpoint of runs")
+        self._shared.upload(export.store, export.files, doubtful)
 
     def record_checkpoint(self, checkpoint: Checkpoint) -> None:
         self._shared.record_checkpoint(checkpoint.lsn, is_own=True)

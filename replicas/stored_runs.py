@@ -19,6 +19,7 @@ from aurora_mysql.engine.rowstore.catch_up import RedoSource
 from aurora_mysql.errors import ChunkUnavailableError, DamagedFileError, StorageError
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.chunks.run_files import attach_chunks
+from replicas.proof_pacing import ProofPacer
 from replicas.shared_runs import join_redo
 
 
@@ -76,18 +77,28 @@ def require_all_tables(engine: Engine) -> None:
         raise DamagedFileError(f"its runs lack the table with the id {missing[0].id}")
 
 
-async def prove_runs(engine: Engine) -> None:
+async def prove_runs(engine: Engine, pacer: ProofPacer | None = None) -> None:
     """Compare all rows and indexes with their sums. Raises DamagedFileError, StoreError or FetchError."""
 
-    def list_wrong(check: IndexCheck) -> list[int]:
+    def list_wrong(table_id: int, check: IndexCheck) -> list[int]:
+        if pacer is not None and not pacer.begin_table(table_id, check):
+            return []
         while (numbers := check.step()) is None:
-            pass
+            if pacer is not None:
+                pacer.end_step(table_id, check)
         return numbers
 
-    for table_id in engine.catalog.tables_by_id:
+    if pacer is not None:
+        # A check sees only the runs, and each process that continues it must see the same rows.
+        for copy in engine.row_store.exporter.list_copies():
+            await copy.wait_until_idle()
+        await engine.row_store.saver.flush()
+        if (store := engine.row_store.file.store) is not None and store.memtable_bytes:
+            raise StorageError("the redo can't be moved to the runs")
+    for table_id in sorted(engine.catalog.tables_by_id):
         stored = engine.row_store.table(table_id)
         if stored is not None and stored.copy is not None:
             await stored.copy.wait_until_idle()
-            if await asyncio.to_thread(list_wrong, IndexCheck(stored.copy.native)):
+            if await asyncio.to_thread(list_wrong, table_id, IndexCheck(stored.copy.native)):
                 raise DamagedFileError(f"the runs of the table with the id {table_id} don't match their checksums")
     require_all_tables(engine)

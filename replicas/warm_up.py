@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
+import os
 import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
@@ -15,6 +17,7 @@ from aurora_mysql.engine.rowstore.store_file import DISCARDED_NAME
 from aurora_mysql.engine.rowstore.warming import Activity
 from aurora_mysql.errors import ChunkUnavailableError, StorageError
 from aurora_mysql.util.lsn import ZERO_LSN, Lsn
+from aurora_mysql.util.threads import NoThreadError, start_thread
 from aurora_mysql.util.timers import sleep_aligned
 from replicas.peer import Peer
 from replicas.prepared_indexes import apply_prepared_indexes
@@ -33,6 +36,8 @@ _REOPEN_INTERVAL_S, _WARNING_INTERVAL_S = 1.0, 60.0
 #: A serving reader leaves the shared endpoints when it has been colder than a peer for this long.
 _WITHDRAW_AFTER_S = 5.0
 _COLD_CHECK_INTERVAL_S = 0.25
+#: Looking for the parts that replace a discarded row store takes at most 1/N of the time.
+_REMOVAL_PAUSE_FACTOR = 10
 
 
 class WarmUp:
@@ -52,7 +57,7 @@ class WarmUp:
         self.peers: Sequence[Peer] = ()
         self.is_overdue = False
         self._attempts: Counter[Lsn] = Counter()
-        self._next_adoption_s = self._next_warning_s = 0.0
+        self._next_adoption_s = self._next_warning_s = self._next_removal_s = 0.0
         self._task: asyncio.Task[None] | None = None
         self._is_current = asyncio.Event()
 
@@ -144,7 +149,7 @@ class WarmUp:
         with suppress(StorageError):  # the next call tries again
             await engine.copy_keeper.find_run_checkpoint(self._shared.checkpoints)
         if engine.row_store.file.holds_all and not engine.row_store.exporter.list_missing():
-            await asyncio.to_thread(self._remove_discarded_file)
+            self._begin_removal()
         if not self._shared.is_overflowing:
             return
         file = self._engine.row_store.file
@@ -157,14 +162,25 @@ class WarmUp:
         except ADOPTION_ERRORS as error:
             log.debug("the row store of the last checkpoint can't be adopted: %s", error)
 
+    def _begin_removal(self) -> None:
+        """The listing of a large database takes hours, for which neither adoptions nor a shutdown may wait."""
+        path = self._engine.row_store.file.path.with_name(DISCARDED_NAME)
+        if time.monotonic() >= self._next_removal_s and os.path.lexists(path):
+            self._next_removal_s = math.inf
+            try:
+                start_thread(self._remove_discarded_file, "discarded-rows")
+            except NoThreadError:  # it is logged
+                self._next_removal_s = 0.0
+
     def _remove_discarded_file(self) -> None:
-        file = self._engine.row_store.file
+        file, began_s = self._engine.row_store.file, time.monotonic()
         path, store = file.path.with_name(DISCARDED_NAME), file.store
         try:
-            if store is not None and path.exists() and self._shared.has_all_parts(store):
+            if store is not None and path.exists() and self._shared.has_all_parts(store) and file.store is store:
                 path.unlink()
         except (StorageError, OSError) as error:
             log.debug("the discarded row store stays for now: %s", error)
+        self._next_removal_s = began_s + _REMOVAL_PAUSE_FACTOR * (time.monotonic() - began_s)
 
     def _is_colder_than_peers(self) -> bool:
         is_cold = self._warming.is_filling and not self._engine.is_writer

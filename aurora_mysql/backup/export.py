@@ -33,7 +33,7 @@ def export_snapshot(
         StorageError: if a chunk is lost or a write fails. The directory has no manifest then.
     """
     target = ChunkStore([LocalBlobStore(directory)])
-    for name in dict.fromkeys(snapshot.all_chunks):
+    for name in snapshot.iter_chunks():
         target.copy_from(source, name)
         progress(1)
     finish_export(snapshot, keyrings, directory)

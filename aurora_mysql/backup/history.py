@@ -27,7 +27,7 @@ from aurora_mysql.redo.archive import archive, unarchive
 from aurora_mysql.redo.header import find_commit_time, peek_commit_time
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS
-from aurora_mysql.storage.checkpoints.references import ChunkListing
+from aurora_mysql.storage.checkpoints.missing_chunks import can_list_at_once, is_complete
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.chunks.store import CHUNK_BYTES
 from aurora_mysql.storage.quorum.layout import Record, default_layout
@@ -400,9 +400,11 @@ def _choose_base(
     """
     _check_retained(checkpoints, bounds, find_earliest)
     suitable = _select_bases(checkpoints, bounds)
-    listing = ChunkListing(store.chunks) if suitable and store.location.is_bucket else None
-    for checkpoint in suitable:
-        if listing is None or not listing.find_missing(checkpoint):
+    # The writer's checks know of losses in a state that is too large to be listed now.
+    preferred = suitable if can_list_at_once(suitable) else store.select_complete(suitable) or suitable
+    for checkpoint, earlier in itertools.pairwise([*preferred, None]):
+        assert checkpoint is not None
+        if not store.location.is_bucket or is_complete(checkpoint, earlier, store.chunks):
             return checkpoint
     if suitable and find_earliest(checkpoints)[1]:
         raise StorageError("the bucket has lost chunks of every checkpoint from which that time could be restored")

@@ -19,6 +19,7 @@ from aurora_mysql.errors import AuroraError, ConfigError, StorageError
 from aurora_mysql.storage.checkpoints.manifests import SNAPSHOTS, manifest_name
 from aurora_mysql.storage.checkpoints.origin import SNAPSHOT_PREFIX
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
+from aurora_mysql.storage.chunks.chunk_set import ChunkSet
 from aurora_mysql.storage.chunks.reencoding import reencode
 from aurora_mysql.storage.chunks.store import ChunkStore
 from aurora_mysql.storage.quorum.layout import default_layout
@@ -30,6 +31,8 @@ log = logging.getLogger(__name__)
 
 #: A state of up to this size is copied at once, unless all its replicas can be shared.
 MAX_COPIED_BYTES = 64 << 20
+
+_Progress = Callable[[int], None]
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -101,13 +104,13 @@ def create_from_checkpoint(
     source_state, is_large = base, base.data_bytes > MAX_COPIED_BYTES
     if redo_chunks is not None:
         base = dataclasses.replace(base, redo=(), redo_bytes=0)
-    names, shared = list(dict.fromkeys(base.all_chunks)), share and not reencrypt
+    copied, shared = base, share and not reencrypt
     bucket = origin if origin is not None and origin.location.is_bucket and shared and is_large else None
     if reencrypt:
         base = reencode(base, source, store.chunks, progress)
     elif bucket is None:
-        missing = _share_chunks(store, source, names, progress, may_defer=is_large) if share else names
-        _copy_chunks(store, source, missing, progress)
+        missing = _share_chunks(store, source, base.iter_chunks(), progress, may_defer=is_large) if share else None
+        _copy_chunks(store, source, base.iter_chunks() if missing is None else missing, progress)
         shared = share and not missing
     if redo_chunks is not None:
         stored: list[str] = []
@@ -126,27 +129,27 @@ def create_from_checkpoint(
     if bucket is None:
         snapshot_name = ""
     elif not _try_use_bucket(store, bucket, source_state, snapshot_name):
-        _copy_chunks(store, source, names, progress)
+        _copy_chunks(store, source, copied.iter_chunks(), progress)
         snapshot_name, shared = "", False
-    return CreatedCluster(cluster_id, lsn, time_us, len(names), shared, snapshot_name)
+    return CreatedCluster(cluster_id, lsn, time_us, copied.estimate_chunks(), shared, snapshot_name)
 
 
 def _share_chunks(
-    store: CheckpointStore, source: ChunkStore, names: list[str], progress: Callable[[int], None], *, may_defer: bool
-) -> list[str]:
+    store: CheckpointStore, source: ChunkStore, names: Iterable[str], progress: _Progress, *, may_defer: bool
+) -> ChunkSet:
     """Link the chunks into the zones or, with `may_defer`, into the origin. Return those that must be copied."""
-    missing = []
+    missing = ChunkSet()
     for name in names:
         if store.chunks.share_from(source, name) or (may_defer and source.share_with(store.origin.links, name)):
             progress(1)
         else:
-            missing.append(name)
+            missing.add(name)
     store.chunks.sync_shared()
     ChunkStore([store.origin.links]).sync_shared()
     return missing
 
 
-def _copy_chunks(store: CheckpointStore, source: ChunkStore, names: list[str], progress: Callable[[int], None]) -> None:
+def _copy_chunks(store: CheckpointStore, source: ChunkStore, names: Iterable[str], progress: _Progress) -> None:
     for _ in store.chunks.copy_all(source, names):
         progress(1)
 

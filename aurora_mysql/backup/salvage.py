@@ -135,7 +135,7 @@ class Salvage:
 
     def is_intact(self, state: Checkpoint) -> bool:
         """Return whether this machine has all chunks. It may lack some, because a checkpoint needs only two zones."""
-        return all(map(self._is_chunk_intact, itertools.chain(state.listed_chunks, state.chunks)))
+        return all(map(self._is_chunk_intact, state.iter_chunks()))
 
     def _check_chunk(self, name: str) -> bool:
         try:

@@ -19,7 +19,7 @@ _MAX_FAILURES = 2
 class ScrubSchedule:
     """Scrubs the zones whenever it is asked to, and a bucket every `interval_s`. One thread calls its methods.
 
-    The position is in the zones, so a new writer neither repeats nor postpones a download.
+    The position is in the zones, so a new writer neither repeats nor postpones a long round.
 
     Args:
         on_change: called when an object of the bucket may have gained or lost its marker of damage.
@@ -39,6 +39,7 @@ class ScrubSchedule:
         """Return True if a round should begin or continue. Raises StorageError."""
         record = self._store.record
         if not self._store.location.is_bucket:
+            self._position = self._position or record.read_scrub_position()
             return True
         if (summary := record.read_summary()) is None or summary.conflict:
             return False
@@ -51,7 +52,7 @@ class ScrubSchedule:
     def scrub_batch(self, after: str, count: int, stats: ChunkScrubStats) -> str:
         """Run :meth:`StoreRepair.scrub_batch`. Raises StorageError if a bucket's object could not be read."""
         if not self._store.location.is_bucket:
-            return self._repair.scrub_batch(after, count, stats)
+            return self._scrub_zones(after, count, stats)
         if (position := self._position) is None:  # the chunks have moved to the bucket during this round
             return ""
         unread = stats.unread
@@ -65,6 +66,16 @@ class ScrubSchedule:
             self._save(self._position)
             if stats.lost or not after:
                 self._on_change()
+        return after
+
+    def _scrub_zones(self, after: str, count: int, stats: ChunkScrubStats) -> str:
+        """Only a long round stores its position."""
+        stored = "" if self._position is None else self._position.after
+        if not after:
+            after, self._saved_s = stored, time.monotonic()
+        after = self._repair.scrub_batch(after, count, stats)
+        if (stored and not after) or (after and time.monotonic() - self._saved_s >= _SAVE_INTERVAL_S):
+            self._save(ScrubPosition(time.time_ns() // 1000, after))
         return after
 
     def _save(self, position: ScrubPosition) -> None:

@@ -6,7 +6,7 @@ import time
 
 from aurora_mysql.backup.coverage import Base, describe_damage, describe_missing_chunks, find_gaps, find_losses
 from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS
-from aurora_mysql.storage.checkpoints.references import ChunkListing
+from aurora_mysql.storage.checkpoints.missing_chunks import find_missing
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from aurora_mysql.util.lsn import FIRST_LSN, ZERO_LSN, Lsn
 
@@ -25,7 +25,9 @@ def reaches_lsn(store: CheckpointStore, lsn: Lsn) -> bool:
 def list_damage(store: CheckpointStore, *, has_archive: bool) -> list[str]:
     """Return the times and snapshots that the bucket can't restore, judging by its listings. Raises StorageError."""
     states = {kind: store.manifests.read_all(kind, None) for kind in (CHECKPOINTS, SNAPSHOTS)}
-    listing, spans = ChunkListing(store.chunks), list(store.archive.list_ranges(intact=True))
+    listed = [*states[CHECKPOINTS].values(), *states[SNAPSHOTS].values()]
+    missing = dict(zip(listed, find_missing(listed, store.chunks), strict=True))
+    spans = list(store.archive.list_ranges(intact=True))
     # A running cluster deletes a manifest before its chunks and its redo, so the manifests are listed again.
     retained = store.manifests.list_all(CHECKPOINTS)
     checkpoints = [checkpoint for name, checkpoint in states[CHECKPOINTS].items() if name in retained]
@@ -34,9 +36,9 @@ def list_damage(store: CheckpointStore, *, has_archive: bool) -> list[str]:
         if (snapshot := states[SNAPSHOTS].get(name)) is None:
             if store.manifests.read(SNAPSHOTS, name) is None:
                 damaged[name] = "its manifest is damaged"
-        elif missing := listing.find_missing(snapshot):
-            damaged[name] = describe_missing_chunks(len(missing))
-    bases = [Base(one.lsn, one.time_us, not listing.find_missing(one)) for one in checkpoints]
+        elif missing[snapshot]:
+            damaged[name] = describe_missing_chunks(len(missing[snapshot]))
+    bases = [Base(one.lsn, one.time_us, not missing[one]) for one in checkpoints]
     bases += [Base(ZERO_LSN, span.time_us) for span in spans[:1] if span.first_lsn == 1]
     settled_us = time.time_ns() // 1000 - _UPLOAD_DELAY_US
     ends = [*(span.last_lsn for span in spans[-1:]), *(one.lsn for one in checkpoints if one.created_us < settled_us)]

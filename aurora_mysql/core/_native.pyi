@@ -906,7 +906,11 @@ class RunFile:
     @property
     def name(self) -> str: ...
     @property
-    def size_bytes(self) -> int: ...
+    def size_bytes(self) -> int:
+        """For a page of the manifest, this includes the files that it lists."""
+    @property
+    def index(self) -> str:
+        """The index chunk of a page of the manifest, or an empty string for another file. A page is never local."""
     @property
     def parts(self) -> int: ...
     @property
@@ -914,6 +918,8 @@ class RunFile:
     def verify(self) -> None:
         """Raise StoreError if a block of a local file is damaged."""
     def read_part(self, number: int) -> bytes: ...
+    def encode_index(self) -> bytes:
+        """Return the content of a page's index chunk, from the page itself."""
     def evict(self) -> None:
         """Free the file's pages. Its indexes and the blocks that are in use move to the disk cache."""
     def download(self, threads: int) -> None: ...
@@ -942,6 +948,8 @@ class Store:
     blocks_read: int
     #: The runs that merges will take up, unless further writes follow.
     unmerged_runs: int
+    #: The largest number of runs in one tree.
+    most_runs: int
     merge_steps: int
     #: The blocks that came from shared files, the requests for those files, and their bytes.
     fetch_counts: tuple[int, int, int]
@@ -967,6 +975,13 @@ class Store:
 
         `write` gets the name, the number and the content of each part. Raises its errors, StoreError or FetchError.
         """
+    def write_pages(self, upload: Callable[[RunFile, bytes], bytes]) -> None:
+        """Replace sequences of remote files by pages. Raises StoreError, FetchError, or what `upload` raises.
+
+        `upload` stores and pins the file and the index chunk of each page, and returns the digest of that chunk.
+        """
+    def expand_pages(self) -> bool:
+        """Replace the tables' pages by the files that they list, and return whether there were any."""
     def list_files(self) -> list[RunFile]: ...
     def set_overflow(self, is_overflowing: bool, merges_remote_files: bool) -> None:
         """Say whether the caller evicts files to make room, and whether merges may read those that are not local."""
@@ -1137,6 +1152,10 @@ class IndexCheck:
     """Compares the runs of a loaded table's secondary indexes with those of its rows."""
 
     def __new__(cls, table: Table) -> IndexCheck: ...
+    def save(self) -> bytes:
+        """Return the progress, which includes a key of the table."""
+    def resume(self, saved: bytes) -> None:
+        """Continue a check of the same rows. Raises StoreError."""
     def step(self) -> list[int] | None:
         """Read on, and at the end return the numbers of the indexes that differ. Raises StoreError or FetchError."""
 

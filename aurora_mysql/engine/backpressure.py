@@ -10,7 +10,7 @@ from aurora_mysql.core._native import CommitPipeline, Throttle
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
 from aurora_mysql.engine.commit_log import is_large
 from aurora_mysql.engine.rowstore.row_store import RowStore
-from aurora_mysql.engine.throttle import MAX_READER_PRESSURE, compute_row_s
+from aurora_mysql.engine.throttle import MAX_READER_PRESSURE, compute_merge_pressure, compute_row_s
 from aurora_mysql.engine.waits import Wait, Waiting, WaitingSession
 from aurora_mysql.redo.record import Commit, TableChange
 
@@ -38,7 +38,8 @@ class Backpressure:
 
     def apply_to(self, pipeline: CommitPipeline) -> None:
         """Give the core the admitted rate. While a store has no room, it leaves commits to :meth:`wait_to_commit`."""
-        self._throttle.set_row_s(compute_row_s(self.get_pressure()))
+        pressure = max(self.get_pressure(), compute_merge_pressure(self._row_store.file.most_runs))
+        self._throttle.set_row_s(compute_row_s(pressure))
         pipeline.set_admitting(self.has_room(for_large=False))
 
     async def wait_to_commit(self, session: WaitingSession, changes: Sequence[TableChange]) -> None:

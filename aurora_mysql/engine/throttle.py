@@ -1,4 +1,4 @@
-"""Slows commits down gradually while DuckDB, the row store or a reader has a growing backlog.
+"""Slows commits down gradually while DuckDB, the row store, its merges or a reader has a growing backlog.
 
 *Pressure* is a backlog as a share of the limit at which commits would have to stop. This module chooses the rate,
 and the core's `Throttle` paces the commits.
@@ -13,6 +13,13 @@ _MIN_ROW_S, MAX_ROW_S = 2e-6, 1e-3
 #: A reader's pressure counts up to this level, which still admits about 6,000 rows per second. A reader that can't keep
 #: up with those falls behind alone.
 MAX_READER_PRESSURE = 0.85
+#: Commits are slowed when a tree has more runs than the first number, and most at the second. Merges that keep up leave
+#: about three runs for each factor of four in size.
+MIN_SLOWING_RUNS, _MAX_RUNS = 48, 96
+
+
+def compute_merge_pressure(most_runs: int) -> float:
+    return MIN_PRESSURE + (1 - MIN_PRESSURE) * (most_runs - MIN_SLOWING_RUNS) / (_MAX_RUNS - MIN_SLOWING_RUNS)
 
 
 def compute_row_s(pressure: float) -> float:

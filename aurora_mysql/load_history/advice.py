@@ -22,8 +22,8 @@ WAIT_ADVICE: dict[str, str] = {
     Wait.NAMED_LOCK: "Another session held the name in GET_LOCK. Look at the blockers.",
     Wait.COMMIT: "Commits were waiting for four storage copies. If short statements had been running for over"
     " about 20 ms, a disk or the network was slow.",
-    Wait.THROTTLING: "Commits were slowed because DuckDB, the row store or a reader had a backlog. Write in smaller"
-    " bursts, or use a faster disk.",
+    Wait.THROTTLING: "Commits were slowed because DuckDB, the row store, its merges or a reader had a backlog. Write in"
+    " smaller bursts, or use a faster disk.",
     Wait.DISK_READ: "Pages of the row store were not in memory. Add memory, or use a faster disk.",
     Wait.CLIENT: "The client was slow to read a result or to send a file. Look at the application and the network.",
     Wait.READER: "A reader was running a large query for the writer. Look at that reader's CPU and the query's plan.",

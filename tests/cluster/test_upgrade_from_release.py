@@ -345,7 +345,7 @@ def test_the_last_release_refuses_shared_runs_and_deletes_nothing(tmp_path: Path
                 cluster.cli(*arguments).check_returncode()
             cluster.kill_everything()
         checkpoints = CheckpointStore(cluster.data_dir / "volume", "", backend=store.medium("one"), is_local=True)
-        assert checkpoints.snapshot("new").run_chunks
+        assert checkpoints.snapshot("new").runs.files
 
         before = store.names("one")
         check_refusals(tmp_path, installed_release, Format.SHARED_RUNS, Format.SHARED_RUNS)

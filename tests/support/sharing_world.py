@@ -127,9 +127,8 @@ class World:
         return writer
 
     def list_replicas(self, checkpoint):
-        return [
-            path for name in checkpoint.runs.parts for path in sorted(self.path.glob(f"volume/*/{to_object_key(name)}"))
-        ]
+        keys = map(to_object_key, checkpoint.runs.iter_parts())
+        return [path for key in keys for path in sorted(self.path.glob(f"volume/*/{key}"))]
 
 
 def with_world(path, work, root_key=None):

@@ -4,4 +4,4 @@ from __future__ import annotations
 
 from tests.support.prepare import enter_venv
 
-enter_venv("test", "boto3", "django", "greenlet", "pytest", "sqlalchemy")
+enter_venv("test", "boto3", "django", "greenlet", "pytest", "sqlalchemy", "xxhash")

@@ -72,7 +72,7 @@ def restore(config: ClusterConfig, directory: DataDir, staging_dir: Path, check:
             source_key=key if opened.root and not is_replaced else "",
             share=False,
         )
-        progress = Progress("restore", len(set(point.base.all_chunks)), unit="chunks")
+        progress = Progress("restore", point.base.estimate_chunks(), unit="chunks")
         state = SourceState(point.base, opened.store.chunks, opened.keyring, opened.root, opened.store, point)
         result = create_cluster(state, new, _report(progress, check))
         progress.finish()

@@ -214,7 +214,7 @@ class BackupCommands:
         if options.source_key and not (snapshot.root and options.key):
             raise ConfigError("--source-key requires --key and an encrypted snapshot to re-encrypt")
         imported = load_guards(get_imported_path(directory, options.name))
-        progress = Progress("copy", len(set(snapshot.all_chunks)), unit="chunks")
+        progress = Progress("copy", snapshot.estimate_chunks(), unit="chunks")
         if not options.key and (snapshot.root or not options.encrypted):
             store.import_snapshot(snapshot, store.chunks, options.new_name, progress.add)
         else:
@@ -233,7 +233,7 @@ class BackupCommands:
         guards = self._find_snapshot_guards(options, directory)
         prepare_directory(options.directory)
         with _to_stored(options, directory, snapshot.name).open() as opened:
-            progress = Progress("export", len(set(snapshot.all_chunks)), unit="chunks")
+            progress = Progress("export", snapshot.estimate_chunks(), unit="chunks")
             snapshots.write_export(opened, guards, snapshot.name, options.directory, progress.add)
             progress.finish()
         print(f"snapshot {options.name} exported to {options.directory}")
@@ -244,7 +244,7 @@ class BackupCommands:
         directory, history = self.open_history(options, offline=True)
         expected, _ = open_export(options.directory)
         guards = load_guards(get_exported_path(options.directory))
-        progress = Progress("import", len(set(expected.all_chunks)), unit="chunks")
+        progress = Progress("import", expected.estimate_chunks(), unit="chunks")
         snapshot = import_snapshot(
             history.store, open_keyrings(directory), options.directory, options.name, progress.add
         )
@@ -461,7 +461,7 @@ def _create_cluster(
         source_key=options.source_key or "",
         share=not options.copy,
     )
-    progress = Progress("clone" if is_clone else "restore", len(set(source.base.all_chunks)), unit="chunks")
+    progress = Progress("clone" if is_clone else "restore", source.base.estimate_chunks(), unit="chunks")
     created = snapshots.create_cluster(source, new, progress.add)
     progress.finish()
     _warn_of_omitted(guards)

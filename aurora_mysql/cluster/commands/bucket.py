@@ -163,7 +163,7 @@ def restore_from_bucket(options: argparse.Namespace, target: Path, to: Target) -
         store, point = opened.store, opened.point
         redo = point if snapshot_name is None else None
         state = SourceState(point.base, store.chunks, opened.keyring, opened.root, store, redo)
-        progress = Progress("restore", len(set(point.base.all_chunks)), unit="chunks")
+        progress = Progress("restore", point.base.estimate_chunks(), unit="chunks")
         keyed = dataclasses.replace(new, source_key=opened.source_key)
         result = create_cluster(state, keyed, progress.add)
         progress.finish()

@@ -18,6 +18,7 @@ from aurora_mysql.cluster.process.status_document import (
 )
 from aurora_mysql.cluster.state.auto_pause import AUTO_PAUSE
 from aurora_mysql.util.addresses import format_endpoint
+from aurora_mysql.util.display import format_seconds
 
 _UNITS = ("bytes", "KiB", "MiB", "GiB", "TiB")
 #: Smaller clock offsets are not shown.
@@ -243,4 +244,8 @@ def _format_volume(volume: VolumeDocument) -> list[str]:
         ),
         ("chunk scrubbing", f"{checked}, {chunks['repaired']} repaired, {chunks['lost']} unrecoverable"),
     ]
+    if (passes := volume.get("passes")) is not None and passes["proof_s"]:
+        done = "" if passes["proof_percent"] is None else f" ({passes['proof_percent']}% done)"
+        scrubbing = "disabled" if passes["scrub_s"] is None else format_seconds(passes["scrub_s"])
+        fields.append(("time for a pass", f"proof {format_seconds(passes['proof_s'])}{done}, scrubbing {scrubbing}"))
     return [_format_field(label, text) for label, text in fields]

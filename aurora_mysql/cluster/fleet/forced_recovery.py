@@ -159,8 +159,8 @@ def recover(directory: DataDir, plan: RecoveryPlan, root: RootKey | None) -> Non
 def _build_volume(directory: DataDir, plan: RecoveryPlan, root: RootKey | None) -> str:
     """Write the new volume into the staging directory, and return its cluster id."""
     salvage, state, staging = plan.salvage, plan.state, region_promotion.staging_dir(directory)
-    chunks = {name for kept in (state.base, *plan.kept_snapshots) for name in kept.all_chunks}
-    progress = Progress("recover", len(chunks), unit="chunks")
+    chunks = sum(kept.estimate_chunks() for kept in (state.base, *plan.kept_snapshots))
+    progress = Progress("recover", chunks, unit="chunks")
     region_promotion.begin(directory)
     cluster_id = create_from_checkpoint(
         staging,

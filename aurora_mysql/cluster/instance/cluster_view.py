@@ -118,6 +118,7 @@ class InstanceView:
             return None
         return {
             **volume_document(volume.status(patience_s), chunks),
+            "passes": term.estimate_passes(),
             "disk": relief.document() if relief else {},
             "archive": term.backup.status().to_json(),
             "clock": term.clock.report(),

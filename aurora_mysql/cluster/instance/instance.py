@@ -210,7 +210,8 @@ class Instance:
         context.warm_up.start(self._routing.peers)
         assert isinstance(engine.column_store.file, CheckedFile)
         self._damage_watch = DamageWatch(engine.column_store.file, context.verify_repair, context.on_engine_failure)
-        context.checkpointer = Checkpointer(engine, context.checkpoints, context.read_redo)
+        proof_bytes_per_s = context.config.proof_bytes_per_s
+        context.checkpointer = Checkpointer(engine, context.checkpoints, context.read_redo, proof_bytes_per_s)
         context.receiver = Receiver(
             engine,
             reader,

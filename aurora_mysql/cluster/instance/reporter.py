@@ -112,6 +112,7 @@ class InstanceReporter:
                 "hit_percent": round(100 * (1 - fetches.blocks / reads), 1) if reads else None,
                 "fetches": fetches.requests,
                 "unmerged_runs": file.unmerged_runs,
+                "most_runs": file.most_runs,
                 "is_failing": file.fetch_monitor.is_failing,
             },
             "is_overdue": warm_up.is_overdue,

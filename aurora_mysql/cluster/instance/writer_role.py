@@ -16,6 +16,7 @@ from aurora_mysql.catalog.account_controls import with_login_restored
 from aurora_mysql.catalog.accounts import Grant, User
 from aurora_mysql.catalog.model import CatalogDelta
 from aurora_mysql.catalog.scram import with_password
+from aurora_mysql.cluster.instance.check_passes import ProofState, estimate_passes
 from aurora_mysql.cluster.instance.checkpoint_reserve import CheckpointReserve
 from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.instance.engine_version import store_initial_settings
@@ -23,6 +24,7 @@ from aurora_mysql.cluster.instance.machine_clocks import MachineClocks
 from aurora_mysql.cluster.instance.placement import Placement
 from aurora_mysql.cluster.process.instance_report import WriterReport
 from aurora_mysql.cluster.process.instance_rpc import CopyResult, ReplacementResult
+from aurora_mysql.cluster.process.status_document import CheckPasses
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.memory_shares import size_recent_redo
 from aurora_mysql.cluster.state.recovery_file import RecoveryUploader
@@ -126,6 +128,7 @@ class WriterTerm:
             upload_settings=lambda: uploader.upload(location.bucket),
             check_settings=lambda: uploader.check(location.bucket),
         )
+        self._proof = ProofState()
         self.chunk_scrubber = ChunkScrubber(
             self.backup.scrub_schedule,
             interval_s=config.scrub_interval_s,
@@ -352,6 +355,18 @@ class WriterTerm:
         await asyncio.to_thread(self.volume.collect, min(below_lsn, followed_lsn), tail_lsn)
         await self.record_data_size(data_bytes)
         await self.reserve.note_checkpoints(data_bytes)
+        self._proof = await asyncio.to_thread(self._read_proof)
+
+    def _read_proof(self) -> ProofState:
+        store = self._instance.checkpoints
+        if not (progress := store.proofs.read()).lsn:
+            return ProofState()
+        return ProofState(progress, store.proofs.find_unfinished(store.summarize()) is not None)
+
+    def estimate_passes(self) -> CheckPasses:
+        config, replicas = self._instance.config, len(self._instance.checkpoints.location)
+        rates = _share_scrub_rate(config), config.proof_bytes_per_s
+        return estimate_passes(self.volume.usage.data_bytes, replicas, self.chunk_scrubber.status(), self._proof, rates)
 
     async def record_data_size(self, data_bytes: int) -> None:
         """Record the size of the database at the newest checkpoint."""

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from aurora_mysql.cluster.process.status_document import Health, MachinesStatus, StatusDocument
+from aurora_mysql.cluster.process.status_document import Health, MachinesStatus, StatusDocument, VolumeDocument
 from aurora_mysql.cluster.state.auto_pause import PAUSED
+from aurora_mysql.engine.throttle import MIN_SLOWING_RUNS
 from aurora_mysql.network.roster import ZONE_QUORUM, ZONES
 from aurora_mysql.storage.checkpoints.shortening import describe_cause
 from aurora_mysql.util.discarded import describe_loss
@@ -19,6 +20,10 @@ _WRITE_QUORUM = 4
 _MAX_ARCHIVE_LAG_S = 60
 #: Restores treat a larger difference between two writers' clocks as a jump.
 _MAX_SKEW_MS = 1000
+#: A proof keeps its checkpoint and all later redo, and a lost object should be found while a backup can replace it.
+_MAX_PROOF_DAYS, _MAX_SCRUB_DAYS = 7, 30
+#: A smaller database is not what fills a disk.
+_MIN_GROWN_BYTES = 1 << 30
 _SERVING = ("available", PAUSED)
 
 
@@ -116,6 +121,26 @@ def _find_log_faults(document: StatusDocument) -> Iterator[str]:
         yield from (f"the manager{machine and f' of {machine}'}: {problem}" for problem in problems)
 
 
+def _find_size_problems(volume: VolumeDocument) -> Iterator[str]:
+    if (passes := volume.get("passes")) is not None:
+        if (days := passes["proof_s"] / 86_400) > _MAX_PROOF_DAYS:
+            yield f"a proof of all rows takes {days:.0f} days: raise proof_bytes_per_s"
+        if (days := (passes["scrub_s"] or 0) / 86_400) > _MAX_SCRUB_DAYS:
+            yield f"scrubbing all chunks takes {days:.0f} days: raise scrub_bytes_per_s"
+    data_bytes, archive = volume["usage"]["data_bytes"], volume.get("archive")
+    if (archive and archive.get("url")) or data_bytes < _MIN_GROWN_BYTES:
+        return
+    # A merge of all runs needs their size again in each zone, because older checkpoints keep its inputs.
+    for machine in dict.fromkeys(copy.get("machine", "") for copy in volume["copies"]):
+        copies = [copy for copy in volume["copies"] if copy.get("machine", "") == machine]
+        needed_bytes = len({copy["az"] for copy in copies}) * data_bytes
+        if any(copy["free_bytes"] is not None and copy["free_bytes"] < needed_bytes for copy in copies):
+            yield (
+                f"the database is outgrowing the disk{f' of {machine}' if machine else ''}:"
+                " add a bucket (see `aurora-mysql help bucket move`)"
+            )
+
+
 def _find_faults(document: StatusDocument) -> Iterator[str]:
     yield from _find_discarded_commits(document)
     if not document.get("supervisor", True):
@@ -143,6 +168,8 @@ def _find_faults(document: StatusDocument) -> Iterator[str]:
             yield f"{item['id']} can't store its runs in a checkpoint: {problem}"
         if (cache := item.get("row_store_cache")) and cache.get("is_failing"):
             yield f"{item['id']} can't fetch rows from the chunk store"
+        if cache and item["role"] == "writer" and (runs := cache.get("most_runs", 0)) > MIN_SLOWING_RUNS:
+            yield f"commits are slowed until the merges have caught up: an index has {runs} runs"
     yield from _find_clock_faults(document)
     yield from _find_log_faults(document)
     for error in filter(None, (item.get("replication_error") for item in document["instances"])):
@@ -162,6 +189,7 @@ def _find_faults(document: StatusDocument) -> Iterator[str]:
     yield from (f"copy {copy['id']} is {copy['state']}" for copy in volume["copies"] if copy["state"] != "ok")
     if volume["usage"]["left_bytes"] <= 0:
         yield "the volume has reached its size limit (max_bytes)"
+    yield from _find_size_problems(volume)
     yield from list_archive_problems(archive := volume.get("archive"))
     # The checks of a bucket tell whether a lost chunk matters, since an older checkpoint and its redo may replace it.
     if (lost := volume["chunk_scrub"]["lost"]) and not (archive and archive.get("url") and "problems" in archive):

@@ -55,6 +55,8 @@ class DiskCacheReport(TypedDict):
     hit_percent: float | None
     fetches: int
     unmerged_runs: int
+    #: The largest number of runs in one tree, if the row store exceeds the disk.
+    most_runs: NotRequired[int]
     is_failing: NotRequired[bool]
 
 
@@ -181,6 +183,17 @@ class ChunkScrub(TypedDict):
     lost: int
 
 
+class CheckPasses(TypedDict):
+    """The time for one pass over all data, at the configured rate or at a lower measured one.
+
+    `scrub_s` is None if scrubbing is disabled, and `proof_percent` unless a long proof is unfinished.
+    """
+
+    scrub_s: int | None
+    proof_s: int
+    proof_percent: int | None
+
+
 class MembershipStatus(TypedDict):
     """The version of the set of copies. `change` describes a replacement in progress, and is otherwise empty."""
 
@@ -206,6 +219,7 @@ class VolumeDocument(TypedDict):
     membership: MembershipStatus
     #: Whether there is a write quorum.
     is_writable: bool
+    passes: NotRequired[CheckPasses]
     disk: NotRequired[DiskStatus]
     archive: NotRequired[ArchiveDocument]
     clock: NotRequired[ClockDocument]

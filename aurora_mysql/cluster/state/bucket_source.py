@@ -19,6 +19,7 @@ from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError, StorageError
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS, to_manifest_name
+from aurora_mysql.storage.checkpoints.missing_chunks import is_complete
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.object_client.client import use_long_retries
 from aurora_mysql.util.formats import FixedFormats
@@ -171,6 +172,6 @@ class BucketSource:
         self._buckets.append(store.location.bucket)
         if snapshot is None:
             return OpenState(find_in_bucket(store, target, has_archive=self.has_archive), store, keyring, root, key)
-        if not store.chunks.list_stored().issuperset(snapshot.all_chunks):
+        if not is_complete(snapshot, None, store.chunks):
             raise StorageError(f"the bucket has lost chunks of the snapshot {snapshot.name}")
         return OpenState(RestorePoint(store, lambda *_: (), snapshot, snapshot.lsn, None), store, keyring, root, key)

@@ -278,6 +278,8 @@ class ClusterConfig:
     """The pause between two background checks of all redo records and chunks."""
     scrub_bytes_per_s: int = VOLUME.add(16 * _MIB, between=(0, _TIB))
     """The most that these checks together read in a second. 0 disables them."""
+    proof_bytes_per_s: int = VOLUME.add(64 * _MIB, between=(_MIB, _TIB))
+    """The most that the proof of a checkpoint of over 1 GiB reads in a second."""
     slow_copy_after_s: float = VOLUME.add(5.0, between=(0, _HOUR))
     """A copy that is ten times slower than its peers for this long is excluded until it recovers. With 0, none is."""
     tail_copies: bool = VOLUME.add(False)

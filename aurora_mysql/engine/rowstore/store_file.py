@@ -105,6 +105,8 @@ class StoreFile:
         self.holds_all = False
         #: A write of commits is waiting for room.
         self.is_waiting = False
+        #: The largest number of runs in a tree a moment ago, or 0 if the disk has all. Flushes then wait for merges.
+        self.most_runs = 0
         #: Returns the LSNs of the open snapshots before an LSN.
         self.list_snapshots: Callable[[Lsn], list[Lsn]] = lambda _: []
         #: The file's last size limit, and the setting or the resource that has set it.

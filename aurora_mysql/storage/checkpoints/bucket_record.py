@@ -6,25 +6,18 @@ is unused until the writer's first check (backup/bucket_monitor.py) has stored a
 
 from __future__ import annotations
 
-import json
-import logging
-import time
 from collections import Counter
 from collections.abc import Callable
-from dataclasses import asdict, dataclass, fields
+from dataclasses import asdict, dataclass
 from typing import Any
 
-from aurora_mysql.errors import StorageError
 from aurora_mysql.storage.checkpoints.location import ChunkLocation
 from aurora_mysql.storage.checkpoints.manifests import Manifests, manifest_name
 from aurora_mysql.storage.checkpoints.shortening import Shortening
-from aurora_mysql.storage.chunks.blob_store import BlobStore, write_quorum
+from aurora_mysql.storage.checkpoints.zone_documents import ZoneDocuments
 from aurora_mysql.storage.chunks.index import ReadIndex
 from aurora_mysql.storage.chunks.manifest import Checkpoint, encode_manifest, try_decode_manifest
 from aurora_mysql.util.lsn import Lsn
-
-log = logging.getLogger(__name__)
-
 
 _DIRECTORY = "location"
 _SUMMARY_KEY, _SCRUB_KEY = f"{_DIRECTORY}/summary.json", f"{_DIRECTORY}/scrub.json"
@@ -50,7 +43,7 @@ class BucketSummary:
 
 @dataclass(frozen=True, slots=True)
 class ScrubPosition:
-    """When the last download of the whole backup ended, and the object after which the current one continues."""
+    """When the last pass over the whole backup ended, and the object after which the current one continues."""
 
     ended_us: int
     after: str = ""
@@ -60,14 +53,15 @@ class BucketRecord:
     """The record of one volume. Methods block, and tolerate the failure of one zone."""
 
     def __init__(self, location: ChunkLocation, read_index: ReadIndex) -> None:
-        self._location, self._read_index = location, read_index
+        self._location, self._read_index, self._zones = location, read_index, ZoneDocuments(location.zones)
 
     def read_summary(self, *, require_quorum: bool = False) -> BucketSummary | None:
         """Return the summary, or None if the cluster has no bucket or has not checked it yet.
 
         Pass `require_quorum` before a deletion. It raises StorageError if too few zones can be read.
         """
-        if (values := self._read_document(_SUMMARY_KEY, BucketSummary, require_quorum)) is None:
+        values = self._zones.read(_SUMMARY_KEY, BucketSummary, require_quorum) if self._location.is_bucket else None
+        if values is None:
             return None
         shortening = values.pop("shortening", None)
         lists: dict[str, Any] = {name: tuple(value) for name, value in values.items() if isinstance(value, list)}
@@ -75,21 +69,21 @@ class BucketRecord:
 
     def write_summary(self, summary: BucketSummary) -> None:
         """Store the summary. Raises StorageError."""
-        self._write_document(_SUMMARY_KEY, asdict(summary))
+        self._zones.write(_SUMMARY_KEY, asdict(summary))
 
     def read_scrub_position(self) -> ScrubPosition | None:
-        values = self._read_document(_SCRUB_KEY, ScrubPosition)
+        values = self._zones.read(_SCRUB_KEY, ScrubPosition)
         return None if values is None else ScrubPosition(**values)
 
     def write_scrub_position(self, position: ScrubPosition) -> None:
         """Store the position. Raises StorageError."""
-        self._write_document(_SCRUB_KEY, asdict(position))
+        self._zones.write(_SCRUB_KEY, asdict(position))
 
     def count_copies(self, kind: str) -> tuple[Counter[str], int]:
         """Return how many zones have each manifest, and how many have answered. Raises StorageError if too few do."""
         if not self._location.is_bucket:
             return Counter(), 0
-        listings = self._require_quorum(lambda zone: list(zone.list_names(f"{_DIRECTORY}/{kind}")))
+        listings = self._zones.ask_quorum(lambda zone: list(zone.list_names(f"{_DIRECTORY}/{kind}")))
         return Counter(manifest_name(key) for keys in listings for key in keys if key.endswith(".json")), len(listings)
 
     def list_names(self, kind: str) -> set[str]:
@@ -97,12 +91,13 @@ class BucketRecord:
         return set(self.count_copies(kind)[0])
 
     def has(self, kind: str, name: str) -> bool:
-        return any(self._ask_zones(lambda zone: zone.has(_to_key(kind, name))))
+        return any(self._zones.ask(lambda zone: zone.has(_to_key(kind, name))))
 
     def read(self, kind: str, name: str) -> Checkpoint | None:
         """Return the newest copy of a manifest, or None if no zone has an intact one."""
         key = _to_key(kind, name)
-        copies = (try_decode_manifest(data, key, self._read_index) for data in set(self._read_copies(key)))
+        documents = set(self._zones.read_copies(key) if self._location.is_bucket else ())
+        copies = (try_decode_manifest(data, key, self._read_index) for data in documents)
         return max(filter(None, copies), key=lambda state: (state.created_us, state.proved), default=None)
 
     def read_nearest(self, kind: str) -> list[Checkpoint]:
@@ -113,53 +108,11 @@ class BucketRecord:
     def add(self, kind: str, name: str, state: Checkpoint) -> None:
         """Copy a manifest that the bucket has. The next check repeats this for a zone that fails."""
         document = encode_manifest(state)
-        self._ask_zones(lambda zone: zone.write(_to_key(kind, name), document))
+        self._zones.ask(lambda zone: zone.write(_to_key(kind, name), document))
 
     def remove(self, kind: str, name: str) -> None:
         """Remove the copies of a manifest. Raises StorageError if so many remain that it would be uploaded again."""
-        self._require_quorum(lambda zone: zone.remove(_to_key(kind, name)))
-
-    def _read_document(self, key: str, kind: type, require_quorum: bool = False) -> dict[str, Any] | None:
-        """Return the fields of the dataclass `kind` from the newest intact copy."""
-        documents = self._read_documents(key, require_quorum)
-        if not documents:
-            return None
-        _, values = max(documents, key=lambda document: document[0])
-        return {one.name: values[one.name] for one in fields(kind) if one.name in values}
-
-    def _read_documents(self, key: str, require_quorum: bool = False) -> list[tuple[int, dict[str, Any]]]:
-        documents = []
-        for data in self._read_copies(key, require_quorum):
-            try:
-                document = json.loads(data)
-                documents.append((int(document["written_us"]), dict(document["values"])))
-            except (ValueError, KeyError, TypeError) as error:
-                log.warning("a copy of %s is damaged: %r", key, error)
-        return documents
-
-    def _read_copies(self, key: str, require_quorum: bool = False) -> list[bytes]:
-        ask = self._require_quorum if require_quorum else self._ask_zones
-        return list(filter(None, ask(lambda zone: zone.read(key)))) if self._location.is_bucket else []
-
-    def _write_document(self, key: str, values: dict[str, object]) -> None:
-        # A zone that misses this write must not win because its copy was written under a faster clock.
-        written_us = max((time.time_ns() // 1000, *(old_us + 1 for old_us, _ in self._read_documents(key))))
-        data = json.dumps({"written_us": written_us, "values": values}).encode()
-        self._require_quorum(lambda zone: zone.write(key, data))
-
-    def _require_quorum[T](self, request: Callable[[BlobStore], T]) -> list[T]:
-        if len(answers := self._ask_zones(request)) < write_quorum(self._location.zones):
-            raise StorageError(f"only {len(answers)} zones can keep the record of the bucket")
-        return answers
-
-    def _ask_zones[T](self, request: Callable[[BlobStore], T]) -> list[T]:
-        answers = []
-        for zone in self._location.zones:
-            try:
-                answers.append(request(zone))
-            except (OSError, StorageError) as error:
-                log.debug("the record of the bucket is unavailable in %s: %s", zone, error)
-        return answers
+        self._zones.ask_quorum(lambda zone: zone.remove(_to_key(kind, name)))
 
 
 class RecordedManifests(Manifests):

@@ -1,19 +1,21 @@
 """Garbage collection of chunks.
 
-A small store is listed at every collection. In a store with index chunks, the *candidates* are the chunks that a
-dropped state has had in place of its successor's. A chunk may occur anywhere in any file, so removing candidates reads
-all index chunks. That waits until it frees far more than it reads, and is spread over several checkpoints. Only this
-process knows its candidates; the sweep (sweep.py) finds those that it forgets.
+A small store is listed at every collection. In a large one, the *candidates* are the chunks and files that a dropped
+state has had in place of its successor's, and the files that this instance has evicted. They may occur anywhere in any
+state, so removing candidates reads all index chunks. That waits until it frees far more than it reads, and is spread
+over several checkpoints. Only this process knows its candidates; the sweep (sweep.py) finds those that it forgets.
 
 An index chunk that can't be read may name any chunk, so nothing is removed until it is back or its states are gone.
 """
 
 from __future__ import annotations
 
+import itertools
 import logging
 import threading
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from typing import NamedTuple
 
 from aurora_mysql.errors import ChunkUnavailableError, StorageError
@@ -25,6 +27,7 @@ from aurora_mysql.storage.checkpoints.references import (
     read_every_snapshot,
     read_other_checkpoints,
 )
+from aurora_mysql.storage.chunks.chunk_set import count_parts, get_owner, list_parts
 from aurora_mysql.storage.chunks.index import decode_part, get_index, iter_changed
 from aurora_mysql.storage.chunks.manifest import Checkpoint
 from aurora_mysql.storage.chunks.store import ChunkStore, to_chunk_name, to_object_key
@@ -36,27 +39,49 @@ log = logging.getLogger(__name__)
 _READS_PER_CANDIDATE = 4
 _MAX_CANDIDATES = 250_000
 #: The collection after a checkpoint reads this many index chunks, and as many more as are new.
-_READS_PER_CHECKPOINT = 512
+_READS_PER_CHECKPOINT = 256
+_FILES_PER_REMOVAL = 256
 
 
 class Retained(NamedTuple):
-    """All states that retain chunks. An instance's file may still have the chunks of the `current` ones."""
+    """All states that retain chunks, beginning with the `pins`. An instance may still use the `current` ones."""
 
     states: list[Checkpoint]
     current: list[Checkpoint]
+    pins: list[Checkpoint]
 
-    def list_index_chunks(self) -> set[str]:
-        return {name for state in self.states for name in get_index(state.chunks)}
+    def list_manifests(self) -> list[Checkpoint]:
+        return self.states[len(self.pins) :]
+
+
+def _list_index_chunks(states: Iterable[Checkpoint]) -> set[str]:
+    return {name for state in states for name in state.index_chunks}
+
+
+@dataclass
+class _Candidates:
+    """Objects by their keys, and files of runs by their names. `chunks` counts the objects of both."""
+
+    keys: set[str] = field(default_factory=set)
+    files: set[str] = field(default_factory=set)
+    chunks: int = 0
+
+    def list_owners(self) -> set[str]:
+        return set(map(get_owner, (*map(to_chunk_name, self.keys), *self.files)))
+
+    def select(self, owners: set[str]) -> tuple[list[str], list[str]]:
+        keys = sorted(key for key in self.keys if get_owner(to_chunk_name(key)) in owners)
+        return keys, sorted(file for file in self.files if get_owner(file) in owners)
 
 
 @dataclass
 class _Search:
-    """A search for references to the objects `keys`. None of the `checked` index chunks names an `unreferenced` chunk.
+    """A search for references to `candidates`. None of the `checked` index chunks names an `unreferenced` owner.
 
     Chunks are immutable, so this stays true between collections, whatever other processes publish.
     """
 
-    keys: set[str] = field(default_factory=set)
+    candidates: _Candidates = field(default_factory=_Candidates)
     unreferenced: set[str] = field(default_factory=set)
     checked: set[str] = field(default_factory=set)
 
@@ -77,25 +102,35 @@ class Collector:
     ) -> None:
         self._chunks, self._manifests, self._record = chunks, manifests, record
         self._loss_marker, self._list_pins = loss_marker, list_pins
-        self._lock, self._candidate_keys, self._index_chunks = threading.Lock(), set[str](), set[str]()
+        self._lock, self._candidates, self._index_chunks = threading.Lock(), _Candidates(), set[str]()
         self._search = _Search()
-
-    @property
-    def has_index(self) -> bool:
-        """True if the last collection has met an index chunk."""
-        return bool(self._index_chunks)
+        #: The last collection has met a large state.
+        self.is_large = False
 
     def is_due(self, minimum: int = 1) -> bool:
         worthwhile = min(len(self._index_chunks) / _READS_PER_CANDIDATE, _MAX_CANDIDATES)
-        return len(self._candidate_keys) >= max(worthwhile, minimum)
+        return self._candidates.chunks >= max(worthwhile, minimum)
 
-    def add_candidates(self, keys: Iterable[str]) -> None:
-        """Note objects that may have become garbage."""
-        for key in keys:
+    def add_candidates(self, keys: Iterable[str] = (), files: Iterable[str] = ()) -> None:
+        """Note objects and files of runs that may have become garbage."""
+        for name, is_file in itertools.chain(((key, False) for key in keys), ((file, True) for file in files)):
             with self._lock:
-                if len(self._candidate_keys) >= _MAX_CANDIDATES:
-                    return
-                self._candidate_keys.add(key)
+                known = self._candidates.files if is_file else self._candidates.keys
+                if len(known) < _MAX_CANDIDATES and name not in known:
+                    known.add(name)
+                    self._candidates.chunks += count_parts(name) if is_file else 1
+
+    def _note_dropped(self, state: Checkpoint, successor: Checkpoint | None) -> None:
+        self.note_replaced(state.chunks, () if successor is None else successor.chunks)
+        self.add_candidates(map(to_object_key, state.redo))
+        if (runs := state.runs) is not None:
+            kept = None if successor is None else successor.runs
+            replaced = {*runs.redo, *runs.index}.difference(kept.listed_names if kept else ())
+            self.add_candidates(map(to_object_key, replaced))
+            try:
+                self.add_candidates(files=runs.select_new_files(kept))
+            except StorageError as error:
+                log.info("the next sweep finds the files that only %s has had: %s", _describe(state), error)
 
     def note_replaced(self, old: Sequence[str], new: Sequence[str]) -> None:
         """Note that a list of chunks is no longer retained, and that a similar one is."""
@@ -118,25 +153,24 @@ class Collector:
             return 0
         for state in dropped or ():
             later = (one for one in checkpoints if one.lsn >= state.base_lsn)
-            successor = min(later, key=lambda one: one.lsn, default=None)
-            self.note_replaced(state.chunks, () if successor is None else successor.chunks)
-            self.add_candidates(map(to_object_key, state.redo))
-            kept = () if successor is None else successor.run_chunks
-            self.add_candidates(map(to_object_key, set(state.run_chunks).difference(kept)))
+            self._note_dropped(state, min(later, key=lambda one: one.lsn, default=None))
         try:
             retained = self.read_retained(checkpoints)
-            earlier, self._index_chunks = self._index_chunks, retained.list_index_chunks()
-            if dropped is None or not self.has_index:
-                referenced = self.list_referenced(retained)
+            earlier, self._index_chunks = self._index_chunks, _list_index_chunks(retained.states)
+            self.is_large = any(state.is_large for state in retained.states)
+            if dropped is None or not self.is_large:
+                referenced = {name for state in retained.states for name in state.listed_names}
+                for names in self._read_parts(self._index_chunks, retained):
+                    referenced.update(names)
                 self._take_candidates()
                 self._search = _Search()
                 return self._chunks.keep_only(referenced, check)
             # Much garbage doesn't wait for further checkpoints, which an idle cluster doesn't take.
             is_urgent = not may_defer or self.is_due(min(len(self._index_chunks), _MAX_CANDIDATES))
-            if is_urgent or (not self._search.keys and self.is_due()):
-                self.add_candidates(self._search.keys)
-                keys = self._take_candidates()
-                self._search = _Search(keys, set(map(to_chunk_name, keys)))
+            if is_urgent or (not self._search.candidates.chunks and self.is_due()):
+                self.add_candidates(self._search.candidates.keys, self._search.candidates.files)
+                candidates = self._take_candidates()
+                self._search = _Search(candidates, candidates.list_owners())
             max_reads = _READS_PER_CHECKPOINT + len(self._index_chunks - earlier)
             return self._continue_search(retained, check, None if is_urgent else max_reads)
         except UnreadableManifestError as error:
@@ -146,21 +180,18 @@ class Collector:
     def read_retained(self, checkpoints: Sequence[Checkpoint]) -> Retained:
         pins, snapshots = self._list_pins(), read_every_snapshot(self._manifests, self._record)
         states = [*pins, *snapshots, *checkpoints, *read_other_checkpoints(self._manifests, self._record, checkpoints)]
-        return Retained(states, pins + sorted(checkpoints, key=lambda one: one.lsn)[-1:])
+        return Retained(states, pins + sorted(checkpoints, key=lambda one: one.lsn)[-1:], pins)
 
-    def list_referenced(self, retained: Retained) -> set[str]:
-        names = {name for state in retained.states for name in state.listed_chunks}
-        for name in retained.list_index_chunks():
-            names.update(self._read_part(name, retained))
-        return names
+    def _read_parts(self, names: Iterable[str], retained: Retained) -> Iterable[list[str]]:
+        return self._chunks.map_reads(partial(self._read_part, retained=retained), names)
 
     def _read_part(self, name: str, retained: Retained) -> list[str]:
-        """Return the chunks that an index chunk names. Raises UnreadableManifestError."""
+        """Return the chunks or files that an index chunk names. Raises UnreadableManifestError."""
         yield_gil()
         try:
             return decode_part(self._chunks.read_index(name))
         except StorageError as error:
-            owners = [state for state in retained.states if name in get_index(state.chunks)]
+            owners = [state for state in retained.states if name in state.index_chunks]
             if not isinstance(error, ChunkUnavailableError) and any(state in retained.current for state in owners):
                 self._loss_marker.set()
             names = ", ".join(sorted(set(map(_describe, owners))))
@@ -168,22 +199,35 @@ class Collector:
 
     def _continue_search(self, retained: Retained, check: Callable[[], None], max_reads: int | None) -> int:
         """Read further index chunks. Once all retained ones are checked, remove the garbage and return its count."""
-        if not (search := self._search).keys:
+        if not (search := self._search).candidates.chunks:
             return 0
-        search.checked &= self._index_chunks
-        for name in sorted(self._index_chunks - search.checked)[:max_reads]:
-            search.unreferenced.difference_update(self._read_part(name, retained))
+        manifests = retained.list_manifests()
+        of_manifests = _list_index_chunks(manifests)
+        search.checked &= of_manifests
+        unchecked = sorted(of_manifests - search.checked)[:max_reads]
+        for name, names in zip(unchecked, self._read_parts(unchecked, retained), strict=True):
+            search.unreferenced.difference_update(map(get_owner, names))
             search.checked.add(name)
-        if search.checked != self._index_chunks:
+        if search.checked != of_manifests:
             return 0
+        listed = {name for one in manifests for name in one.listed_names}
+        unlisted = search.unreferenced.difference(map(get_owner, listed))
+        garbage = unlisted.difference(get_owner(name) for pin in retained.pins for name in pin.listed_names)
+        for names in self._read_parts(self._index_chunks - of_manifests, retained):
+            garbage.difference_update(map(get_owner, names))
         self._search = _Search()
-        garbage = search.unreferenced.difference(*(state.listed_chunks for state in retained.states))
-        return self._chunks.remove_objects(sorted(key for key in search.keys if to_chunk_name(key) in garbage), check)
+        # Nothing reports the end of a pin, so what only a pin retains stays a candidate.
+        self.add_candidates(*search.candidates.select(unlisted - garbage))
+        keys, files = search.candidates.select(garbage)
+        removed = self._chunks.remove_objects(keys, check)
+        for some in itertools.batched(files, _FILES_PER_REMOVAL, strict=False):
+            removed += self._chunks.remove_objects(list(map(to_object_key, list_parts(some))), check)
+        return removed
 
-    def _take_candidates(self) -> set[str]:
+    def _take_candidates(self) -> _Candidates:
         with self._lock:
-            keys, self._candidate_keys = self._candidate_keys, set()
-        return keys
+            candidates, self._candidates = self._candidates, _Candidates()
+        return candidates
 
 
 def _describe(state: Checkpoint) -> str:

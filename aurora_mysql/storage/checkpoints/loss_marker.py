@@ -1,7 +1,7 @@
 """A marker in the zones, with which any process reports that a chunk may be lost.
 
-A checkpoint of a large file trusts the chunks of the last one. While the marker exists, it lists all chunks instead,
-and stores the missing ones again from the instance's file.
+A large checkpoint trusts the chunks of the last one. While the marker exists, it looks for them instead, and stores
+the missing ones again from the instance's disk.
 """
 
 from __future__ import annotations

@@ -160,7 +160,7 @@ class Manifests:
 
 
 def _summarize(checkpoint: Checkpoint) -> Checkpoint:
-    runs = checkpoint.runs and dataclasses.replace(checkpoint.runs, parts=())
+    runs = checkpoint.runs and dataclasses.replace(checkpoint.runs, files=(), index=())
     return dataclasses.replace(checkpoint, chunks=(), redo=(), runs=runs)
 
 

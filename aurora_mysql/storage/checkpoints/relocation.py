@@ -17,6 +17,7 @@ from aurora_mysql.storage.checkpoints.references import read_every_snapshot
 from aurora_mysql.storage.checkpoints.shortening import ShorteningRecord
 from aurora_mysql.storage.checkpoints.store import CHUNKS_ONLY_LSN, Checkpoint, CheckpointStore
 from aurora_mysql.storage.chunks.blob_store import ARCHIVE_PREFIX, BACKUP_PREFIXES
+from aurora_mysql.storage.chunks.chunk_set import ChunkSet
 from aurora_mysql.storage.chunks.store import ChunkStore
 
 #: Exists in the bucket while a move to it is unfinished.
@@ -30,7 +31,7 @@ class Relocation:
     def __init__(self, store: CheckpointStore, backend: ChunkBackend, progress: Callable[[int], None]) -> None:
         self._store, self._backend, self._progress = store, backend, progress
         self._bucket = backend.open_bucket()
-        self._chunks, self._copied = ChunkStore([self._bucket]), set[str]()
+        self._chunks, self._copied = ChunkStore([self._bucket]), ChunkSet()
 
     def check_destination(self) -> None:
         """Raise ConfigError if the cluster already uses another bucket."""
@@ -84,7 +85,7 @@ class Relocation:
             pins = store.list_pins()
             if any(pin.lsn != CHUNKS_ONLY_LSN for pin in pins):
                 return False
-            self._copied &= self._chunks.list_stored()
+            self._copied.keep_common(self._chunks.list_stored())
             for pin in pins:  # an instance whose cache lacks these chunks looks for them in the new location
                 self._copy_chunks(pin)
             source, target = Manifests(store.location), Manifests([self._bucket])
@@ -110,12 +111,13 @@ class Relocation:
             self._copy_chunks(pinned)
 
     def _copy_chunks(self, state: Checkpoint) -> None:
-        names = [name for name in dict.fromkeys(state.all_chunks) if name not in self._copied]
+        names = (name for name in state.iter_chunks() if name not in self._copied)
         for name in self._chunks.copy_all(self._store.chunks, names):
             self._copied.add(name)
             self._progress(1)
-        if self._chunks.copy_runs(self._store.chunks, runs := set(state.pinned_run_chunks) - self._copied):
-            self._copied |= runs
+        pinned = ChunkSet(name for name in state.iter_pinned_runs() if name not in self._copied)
+        for name in pinned if self._chunks.copy_runs(self._store.chunks, pinned) else ():
+            self._copied.add(name)
 
     def _copy_redo(self, *, allow_missing: bool) -> None:
         archive, present = self._store.archive, set(self._bucket.list_names(ARCHIVE_PREFIX))

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import itertools
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
+from aurora_mysql.storage.checkpoints.directories import PREFIXES, References
 from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS, manifest_name
-from aurora_mysql.storage.checkpoints.references import SortedNames, iter_known_references
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from aurora_mysql.storage.chunks.blob_store import ARCHIVE_PREFIX
+from aurora_mysql.storage.chunks.chunk_set import ChunkSet, get_owner
 from aurora_mysql.storage.chunks.manifest import Checkpoint, encode_manifest
 from aurora_mysql.storage.chunks.store import ChunkScrubStats
 
@@ -17,8 +18,8 @@ from aurora_mysql.storage.chunks.store import ChunkScrubStats
 class _Progress(NamedTuple):
     """The chunks that every zone has, and the pinned parts, which may have reached only some zones."""
 
-    replicated: set[str]
-    attempted: set[str]
+    replicated: ChunkSet
+    attempted: ChunkSet
 
 
 class StoreRepair:
@@ -26,9 +27,10 @@ class StoreRepair:
 
     def __init__(self, store: CheckpointStore) -> None:
         self._store = store
-        #: The referenced chunks, and the states from which they were read.
-        self._names = SortedNames()
-        self._states: list[Checkpoint] | None = None
+        self._references = self._open_references()
+
+    def _open_references(self) -> References:
+        return References(lambda: [*self._store.all(), *self._store.snapshots()], self._store.chunks)
 
     def scrub_batch(self, after: str, count: int, stats: ChunkScrubStats) -> str:
         """Check and repair the next `count` referenced chunks whose names sort after `after`.
@@ -43,33 +45,28 @@ class StoreRepair:
             StorageError: no store can be read.
         """
         store = self._store
-        with store.lock("alone"):
-            if after.startswith(ARCHIVE_PREFIX):
+        if after.startswith(ARCHIVE_PREFIX):
+            with store.lock("alone"):
                 return store.archive.scrub_next(after, stats)
-            if not after:
+        if not after:
+            with store.lock("alone"):
                 self._repair_manifests()
-                self._states = None
-            if self._states is None:
-                self._read_references()
-            names = list(itertools.islice(self._names.iter_after(after), count + 1))
+            self._references = self._open_references()
+        directories = (self._references.select(prefix) for prefix in PREFIXES if prefix >= after[:2])
+        names = list(itertools.islice((name for one in directories for name in one.iter_after(after)), count + 1))
+        with store.lock("alone"):
             if store.chunks.scrub(names[:count], stats, self._is_needed):
                 store.loss_marker.set()
             if len(names) > count:
                 return names[count - 1]
-            self._names, self._states = SortedNames(), None
+            self._references = self._open_references()
             return ARCHIVE_PREFIX if any(store.archive.list_ranges()) else ""
-
-    def _read_references(self) -> None:
-        if (states := [*self._store.all(), *self._store.snapshots()]) != self._states:
-            self._names = SortedNames(iter_known_references(states, self._store.chunks.read_index))
-            self._states = states
 
     def _is_needed(self, name: str) -> bool:
         """Return False for a chunk that is still in the origin, or that has been collected during this round."""
         if self._store.origin.find_store() is not None:
             return False
-        self._read_references()
-        return name in self._names
+        return get_owner(name) in self._references.select(name[:2], is_current=True).list_owners()
 
     def _repair_manifests(self) -> None:
         store = self._store
@@ -92,7 +89,7 @@ class StoreRepair:
         Raises:
             StorageError, OSError: a store or a chunk is unavailable.
         """
-        store, done = self._store, _Progress(set(), set())
+        store, done = self._store, _Progress(ChunkSet(), ChunkSet())
         with store.lock("alone"):
             store.set_aside_foreign()
         with store.lock("beside_others") as check:
@@ -126,8 +123,14 @@ class StoreRepair:
 
     def _replicate_chunks(self, state: Checkpoint, done: _Progress) -> None:
         chunks = self._store.chunks
-        for name in set(state.all_chunks) - done.replicated:
+        for name in (name for name in state.iter_chunks() if name not in done.replicated):
             chunks.replicate(name)
             done.replicated.add(name)
-        chunks.copy_runs(chunks, set(state.pinned_run_chunks) - done.replicated - done.attempted)
-        done.attempted.update(state.pinned_run_chunks)
+
+        def iter_pinned() -> Iterator[str]:
+            for name in state.iter_pinned_runs():
+                if name not in done.replicated and name not in done.attempted:
+                    done.attempted.add(name)
+                    yield name
+
+        chunks.copy_runs(chunks, iter_pinned())

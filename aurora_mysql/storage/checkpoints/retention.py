@@ -12,8 +12,9 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from aurora_mysql.storage.chunks.index import count_shared, get_index, iter_changed
+from aurora_mysql.storage.chunks.index import count_shared, iter_changed
 from aurora_mysql.storage.chunks.manifest import Checkpoint
+from aurora_mysql.storage.chunks.shared_runs import SharedRuns, weigh_differences
 from aurora_mysql.util.clock_periods import ClockHistory
 from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
@@ -27,6 +28,7 @@ REPLAY_SHARE = 0.5
 _EXTRA_FACTOR, _MIN_EXTRA_CHUNKS = 3, 1024
 
 _MIN_PROOF_INTERVAL_US, _MAX_PROOF_INTERVAL_US = 3600 * 10**6, 86_400 * 10**6
+_MAX_LISTING_INTERVAL_S = 7 * 86_400
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,17 +99,23 @@ def choose_too_large(checkpoints: Iterable[Checkpoint]) -> set[Lsn]:
     """Return the complete checkpoints of runs that should go, because merges have given too many their own files.
 
     The oldest stays, so the window doesn't change, and so does its successor, so that old redo can expire.
-    The others go by what they free, for the replay that this adds.
+    The others go by what they free, for the replay that this adds. Raises StorageError if an index chunk is unreadable.
     """
     kept = sorted((one for one in checkpoints if one.has_only_runs), key=lambda one: one.lsn)
     needed = {one.lsn for one in (*kept[:2], *kept[-MIN_CHECKPOINTS:], *[one for one in kept if one.proved][-1:])}
     bits, users = {one.lsn: 1 << position for position, one in enumerate(kept)}, Counter[str]()
-    for one in kept:
-        users.update(dict.fromkeys(one.run_chunks, bits[one.lsn]))
+    runs, sizes = [one.runs for one in kept if one.runs is not None], dict[str, int]()
+    if len(needed) == len(kept):
+        return set()
+    for one, weights in zip(kept, weigh_differences(runs), strict=True):
+        users.update(dict.fromkeys(weights, bits[one.lsn]))
+        sizes |= weights
     needed_bits = sum(bits[lsn] for lsn in needed)
     # This counts the extra chunks by the set of checkpoints that have them.
-    extra = Counter(mask for mask in users.values() if not mask & needed_bits)
-    limit, lsns = max([_MIN_EXTRA_CHUNKS, *(_EXTRA_FACTOR * len(one.run_chunks) for one in kept)]), list(bits)
+    extra = Counter[int]()
+    for name, mask in users.items():
+        extra[mask] += 0 if mask & needed_bits else sizes[name]
+    limit, lsns = max([_MIN_EXTRA_CHUNKS, *(_EXTRA_FACTOR * one.estimate_parts() for one in runs)]), list(bits)
     while extra.total() > limit:
         # As in `choose_retained`, an older instant may need a longer replay.
         spans = {lsn: (lsns[at - 1], lsns[at + 1]) for at, lsn in enumerate(lsns) if lsn not in needed}
@@ -143,16 +151,19 @@ def list_changed_chunks(checkpoint: Checkpoint, base: Checkpoint) -> list[int]:
 
 
 def is_mostly_new(checkpoint: Checkpoint, base: Checkpoint) -> bool:
-    if checkpoint.has_only_runs:
-        return 2 * len(set(checkpoint.run_chunks).difference(base.run_chunks)) >= len(checkpoint.run_chunks)
+    """Compare two states by their chunks. This may read index chunks, and raises StorageError."""
+    if checkpoint.runs is not None:
+        new, old = weigh_differences([checkpoint.runs, base.runs or SharedRuns("")])
+        return 2 * sum(size for name, size in new.items() if name not in old) >= checkpoint.runs.estimate_parts()
     if 2 * count_shared(checkpoint.chunks, base.chunks) > len(checkpoint.chunks):
         return False
     return 2 * len(list_changed_chunks(checkpoint, base)) >= len(checkpoint.chunks)
 
 
 def compute_listing_interval_s(states: Iterable[Checkpoint]) -> float:
-    """Return the time between two listings of all chunks: a day for each TiB, and 0 if all `states` are small."""
-    return max((len(one.chunks) for one in states if get_index(one.chunks)), default=0) * 86_400 / (1 << 20)
+    """Return the time between two listings of all chunks: a day for each TiB up to a week, or 0 if all are small."""
+    chunks = max((one.estimate_chunks() for one in states if one.is_large), default=0)
+    return min(chunks * 86_400 / (1 << 20), _MAX_LISTING_INTERVAL_S)
 
 
 def needs_empty_database(points: Sequence[RestorePoint], now_us: int, window_us: int) -> bool:

@@ -26,6 +26,7 @@ from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS, t
 from aurora_mysql.storage.checkpoints.name_lists import NameLists
 from aurora_mysql.storage.checkpoints.origin import Origin
 from aurora_mysql.storage.checkpoints.other_history import ForeignCheckpoints
+from aurora_mysql.storage.checkpoints.proof_record import ProofRecord
 from aurora_mysql.storage.checkpoints.redo_archive import RedoArchive, RedoRange
 from aurora_mysql.storage.checkpoints.retention import (
     MIN_CHECKPOINTS,
@@ -42,8 +43,9 @@ from aurora_mysql.storage.chunks.blob_store import write_quorum
 from aurora_mysql.storage.chunks.codec import ChunkCodec, codec_for
 from aurora_mysql.storage.chunks.database_file import ByteCounter, write_chunks
 from aurora_mysql.storage.chunks.gc_lock import LocalGcLock, LockKind
-from aurora_mysql.storage.chunks.manifest import Checkpoint, SharedRuns
+from aurora_mysql.storage.chunks.manifest import Checkpoint
 from aurora_mysql.storage.chunks.reencoding import reencode
+from aurora_mysql.storage.chunks.shared_runs import SharedRuns
 from aurora_mysql.storage.chunks.store import ChunkStore
 from aurora_mysql.storage.remote.gc_lock import DistributedGcLock
 from aurora_mysql.storage.remote.locator import get_locator
@@ -105,6 +107,7 @@ class CheckpointStore:
         self.collector = Collector(self.chunks, self.manifests, self.record, self.loss_marker, self.list_pins)
         self.retention, self.shortening = retention or Retention(), ShorteningRecord(self._stores)
         self.archive = RedoArchive(self._stores, cluster_id, root)
+        self.proofs = ProofRecord(self.location.zones, root)
         self.clock = ClockRecord(self.location, cluster_id, self.formats)
 
     # -- checkpoints --------------------------------------------------------------------------------------------
@@ -325,7 +328,7 @@ class CheckpointStore:
 
     def check_key(self, checkpoint: Checkpoint) -> None:
         """Raise StorageError unless `checkpoint` uses this cluster's root key, or neither is encrypted."""
-        if checkpoint.root != self.chunks.codec.root_id and checkpoint.listed_chunks:
+        if checkpoint.root != self.chunks.codec.root_id and checkpoint.listed_names:
             how = f"encrypted with root key {checkpoint.root}" if checkpoint.root else "not encrypted"
             raise StorageError(f"the state at LSN {checkpoint.lsn} is {how}, unlike this cluster")
 
@@ -401,7 +404,7 @@ class CheckpointStore:
             def check_retained() -> None:
                 check()
                 others = (*self.all(), *self.snapshots(), *self.list_pins())
-                if not any(one.name != name and one.listed_chunks == state.listed_chunks for one in others):
+                if not any(one.name != name and one.listed_names == state.listed_names for one in others):
                     raise StorageError(f"the state at LSN {state.lsn} has expired")
 
             snapshot = dataclasses.replace(state, name=name, created_us=time.time_ns() // 1000)
@@ -437,7 +440,7 @@ class CheckpointStore:
         if not self.name_lists.should_index(len(snapshot.chunks)):
             snapshot = dataclasses.replace(snapshot, chunks=tuple(snapshot.chunks))
         with self.pin(lambda _: snapshot):
-            for digest in dict.fromkeys(snapshot.all_chunks):
+            for digest in snapshot.iter_chunks():
                 with self.lock("alone"):  # garbage collection would delete the temporary file of a running write
                     self.chunks.copy_from(source, digest)
                 progress(1)
@@ -502,9 +505,9 @@ class CheckpointStore:
         """Return a context that retains stored chunks, but no redo. The caller enters it under the shared lock."""
         return self._gc_lock().pin(Checkpoint(CHUNKS_ONLY_LSN, 0, 1, self.cluster_id, names))
 
-    def pin_runs(self, parts: Sequence[str], redo: Sequence[str] = ()) -> AbstractContextManager[None]:
-        """Like :meth:`pin_chunks`, for the chunks of runs, which need not be stored yet."""
-        runs = SharedRuns("", tuple(parts), tuple(redo))
+    def pin_runs(self, runs: SharedRuns) -> AbstractContextManager[None]:
+        """Like :meth:`pin_chunks`, for runs. Their index chunks are stored, but their parts need not be yet."""
+        runs = dataclasses.replace(runs, root="", has_all_tables=False)
         return self._gc_lock().pin(Checkpoint(CHUNKS_ONLY_LSN, 0, 1, self.cluster_id, (), runs=runs))
 
     def read_retained(self) -> Retained:
@@ -527,7 +530,8 @@ class CheckpointStore:
     def _check_pinned(self, checkpoint: Checkpoint) -> None:
         """Raise StorageError if the pin has ended with its connections, because the chunks may then be collected."""
         pins = self.list_pins()
-        if checkpoint.runs is not None and not any(pin.run_chunks == checkpoint.run_chunks for pin in pins):
+        pinned_runs = [pin.runs.listed_names for pin in pins if pin.runs is not None]
+        if checkpoint.runs is not None and checkpoint.runs.listed_names not in pinned_runs:
             raise StorageError(f"the pin of the runs at LSN {checkpoint.lsn} was lost")
         if not any(pin.chunks == checkpoint.chunks for pin in pins):
             raise StorageError(f"the pin of the checkpoint at LSN {checkpoint.lsn} was lost during its verification")
@@ -562,7 +566,12 @@ class CheckpointStore:
         expired = choose_expired(self._list_lsns(), points, complete, now_us, window_us)
         expired -= find_conversion(one for one in checkpoints if one.has_only_runs or one.lsn not in expired)
         if not self._read_summary().problems:  # after a gap in the redo, only a checkpoint can start a restore
-            expired |= choose_too_large(one for one in self.select_complete(checkpoints) if one.lsn not in expired)
+            try:
+                expired |= choose_too_large(one for one in self.select_complete(checkpoints) if one.lsn not in expired)
+            except StorageError as error:
+                log.warning("no checkpoint expires for its size: %s", error)
+        if (proving := self.proofs.find_unfinished(checkpoints)) is not None:
+            expired.discard(proving.lsn)
         keys = {f"{CHECKPOINTS}/{to_manifest_name(lsn)}.json" for lsn in expired}
         self.manifests.drop(CHECKPOINTS, lambda key: key in keys or key.endswith(".tmp"))
         retained = [one for one in checkpoints if one.lsn not in expired]

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import itertools
 import json
 import logging
-from collections.abc import Sequence
-from dataclasses import asdict, dataclass, field, fields
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field, fields
 from typing import NotRequired, TypedDict
 from zlib import crc32
 
 from aurora_mysql.errors import CorruptRecordError, VolumeFormatError
 from aurora_mysql.storage.chunks.index import IndexedNames, ReadIndex, get_index, refuse_read
+from aurora_mysql.storage.chunks.shared_runs import SharedRuns
 from aurora_mysql.util.formats import Requirement, check_requirement, encode_requirement
 from aurora_mysql.util.lsn import Lsn
 
@@ -23,6 +25,8 @@ _INDEXED_FORMAT_VERSION = 4
 _PLAIN_FORMAT_VERSION, _ENCRYPTED_FORMAT_VERSION = 2, 3
 #: A checkpoint replaces this `base_lsn` with its own LSN.
 _UNSET_LSN = Lsn(-1)
+#: Runs of more parts are *large*: their checkpoints and collections don't list the chunks.
+MAX_SMALL_PARTS = 1024
 
 
 class _Envelope(TypedDict):
@@ -33,27 +37,6 @@ class _Envelope(TypedDict):
     body: str
     proved: NotRequired[bool]
     checked: NotRequired[bool]
-
-
-@dataclass(frozen=True, slots=True)
-class SharedRuns:
-    """The row store's tables, shortly before the `base_lsn` of their checkpoint. The field names are stored.
-
-    Attributes:
-        root: what the core needs to open them, in Base64. It has no user data.
-        parts: the chunks of their files.
-        redo: the chunks of the redo that brings them to `base_lsn`.
-        indexed_tables: unused, but a stored manifest may have it.
-        has_all_tables: they are the checkpoint's only form of the rows. It is False in a pin.
-        size_bytes: the size of their files.
-    """
-
-    root: str
-    parts: tuple[str, ...] = ()
-    redo: tuple[str, ...] = ()
-    indexed_tables: int = 0
-    has_all_tables: bool = False
-    size_bytes: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,29 +104,32 @@ class Checkpoint:
         return self.time_us if self.is_verified and self.lsn and self.time_us != self.created_us else 0
 
     @property
-    def all_chunks(self) -> tuple[str, ...]:
-        """All chunks that it needs, beginning with its index chunks. Raises StorageError if one can't be read."""
-        run_chunks = () if self.pinned_run_chunks else self.run_chunks
-        return (*get_index(self.chunks), *self.chunks, *self.redo, *run_chunks)
+    def listed_names(self) -> tuple[str, ...]:
+        """The chunks and the files of runs that the manifest itself names."""
+        of_runs = () if self.runs is None else self.runs.listed_names
+        return (*(get_index(self.chunks) or self.chunks), *self.redo, *of_runs)
 
     @property
-    def listed_chunks(self) -> tuple[str, ...]:
-        """The chunks that the manifest itself names."""
-        return (*(get_index(self.chunks) or self.chunks), *self.redo, *self.run_chunks)
+    def index_chunks(self) -> tuple[str, ...]:
+        return (*get_index(self.chunks), *(() if self.runs is None else self.runs.index))
 
     @property
-    def run_chunks(self) -> tuple[str, ...]:
-        return () if self.runs is None else (*self.runs.parts, *self.runs.redo)
+    def is_large(self) -> bool:
+        return bool(get_index(self.chunks)) or (self.runs is not None and self.runs.estimate_parts() > MAX_SMALL_PARTS)
 
-    @property
-    def pinned_run_chunks(self) -> tuple[str, ...]:
-        """The `run_chunks` of a pin of runs. It has no root, and may name parts that are not stored yet."""
-        return () if self.runs is None or self.runs.root else self.run_chunks
+    def estimate_chunks(self) -> int:
+        """Return about how many chunks it needs. This reads nothing."""
+        of_runs = 0 if self.runs is None else len(self.runs.redo) + self.runs.estimate_parts()
+        return len(self.index_chunks) + len(self.chunks) + len(self.redo) + of_runs
 
-    @property
-    def stored_chunks(self) -> set[str]:
-        """The `listed_chunks` that must exist."""
-        return set(self.listed_chunks).difference(self.pinned_run_chunks)
+    def iter_chunks(self) -> Iterator[str]:
+        """Yield the chunks that must exist, some perhaps twice. Raises StorageError if an index chunk can't be read."""
+        of_runs = self.runs.iter_chunks() if self.runs is not None and self.runs.root else ()
+        return itertools.chain(get_index(self.chunks), self.chunks, self.redo, of_runs)
+
+    def iter_pinned_runs(self) -> Iterator[str]:
+        """Yield the chunks of a pin of runs, whose parts may not be stored yet. Raises like :meth:`iter_chunks`."""
+        return iter(()) if self.runs is None or self.runs.root else self.runs.iter_chunks()
 
 
 def encode_manifest(checkpoint: Checkpoint) -> bytes:
@@ -153,7 +139,7 @@ def encode_manifest(checkpoint: Checkpoint) -> bytes:
         values.pop("root")
         version = _PLAIN_FORMAT_VERSION
     if runs := values.pop("runs"):
-        values["runs"] = asdict(runs)
+        values["runs"] = runs.encode()
     if index := get_index(checkpoint.chunks):
         values.update(index=index, chunk_count=len(values.pop("chunks")))
         version = _INDEXED_FORMAT_VERSION
@@ -190,8 +176,7 @@ def decode_manifest(data: bytes, source: str, read_index: ReadIndex = refuse_rea
         if "index" in values:
             lists["chunks"] = IndexedNames(values.pop("index"), values.pop("chunk_count"), read_index)
         if runs := values.get("runs"):
-            parts, redo = tuple(runs["parts"]), tuple(runs["redo"])
-            values["runs"] = SharedRuns(**runs | {"parts": parts, "redo": redo})
+            values["runs"] = SharedRuns.decode(runs, read_index)
         flags = {key: document.get(key, False) for key in ("proved", "checked")}
         return Checkpoint(**{**values, **lists, **flags})
     except (ValueError, KeyError, TypeError, AttributeError) as error:

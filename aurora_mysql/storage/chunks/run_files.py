@@ -13,7 +13,7 @@ from dataclasses import replace
 from aurora_mysql.core._native import FetchError, Store, StoreError
 from aurora_mysql.errors import ChunkUnavailableError, StorageError
 from aurora_mysql.storage.chunks.codec import name_part
-from aurora_mysql.storage.chunks.manifest import SharedRuns
+from aurora_mysql.storage.chunks.shared_runs import SharedRuns
 from aurora_mysql.storage.chunks.store import ChunkStore
 from aurora_mysql.util.memory_files import create_memory_file
 
@@ -68,16 +68,16 @@ def attach_chunks(store: Store, chunks: ChunkStore, monitor: FetchMonitor | None
 def reseal_runs(
     runs: SharedRuns, source: ChunkStore, target: ChunkStore, progress: Callable[[int], None]
 ) -> SharedRuns:
-    """Copy the files of `runs` under new names and the key of `target`. One file at a time is in memory.
+    """Copy the files of `runs` under new names and the key of `target`, without pages. One file at a time is in memory.
 
     Raises:
         StorageError: a part is lost or damaged, or too few stores accepted one.
     """
-    names, unwritten = list[str](), list[tuple[str, bytes]]()
+    files, unwritten = dict[str, str](), list[tuple[str, bytes]]()
 
     def write(name: str, part: int, data: bytes) -> None:
-        names.append(name_part(name, part))
-        unwritten.append((names[-1], data))
+        files[name] = name_part(name, part + 1)
+        unwritten.append((name_part(name, part), data))
         if len(unwritten) >= _PARTS_PER_WRITE:
             target.put_parts(unwritten, is_required=True)
             unwritten.clear()
@@ -91,4 +91,5 @@ def reseal_runs(
     except (StoreError, FetchError) as error:
         raise StorageError(f"the runs can't be copied: {error}") from None
     target.put_parts(unwritten, is_required=True)
-    return replace(runs, root=base64.b64encode(root).decode(), parts=tuple(names))
+    text = base64.b64encode(root).decode()
+    return replace(runs, root=text, files=tuple(files.values()), index=(), read_index=target.read_index)

@@ -32,6 +32,7 @@ class ChunkScrubStatus:
     checked_bytes: int = 0
     repaired: int = 0
     lost: int = 0
+    active_s: float = 0.0
 
 
 class ChunkScrubber:
@@ -52,7 +53,7 @@ class ChunkScrubber:
         self._store, self._interval_s, self._bytes_per_s, self._is_due = store, interval_s, bytes_per_s, is_due
         self._runtime, self._wakeup = runtime, runtime.wakeup_event()
         self._stop = False
-        self._rounds = 0
+        self._rounds, self._active_s = 0, 0.0
         self._stats = ChunkScrubStats()
         self._worker: Worker | None = None
 
@@ -68,7 +69,8 @@ class ChunkScrubber:
             self._worker.join(_JOIN_S)
 
     def status(self) -> ChunkScrubStatus:
-        return ChunkScrubStatus(self._rounds, self._stats.checked_bytes, self._stats.repaired, len(self._stats.lost))
+        stats = self._stats
+        return ChunkScrubStatus(self._rounds, stats.checked_bytes, stats.repaired, len(stats.lost), self._active_s)
 
     def _run(self) -> None:
         while not self._stop:
@@ -82,8 +84,10 @@ class ChunkScrubber:
 
     def _run_round(self) -> None:
         self._stats, after, throttled_bytes = ChunkScrubStats(), "", 0
+        began_s = self._runtime.now_s()
         while not self._stop:
             after = self._store.scrub_batch(after, _BATCH_CHUNKS, self._stats)
+            self._active_s = self._runtime.now_s() - began_s
             if not after:
                 self._rounds += 1
                 return

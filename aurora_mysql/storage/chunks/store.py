@@ -20,6 +20,7 @@ from functools import partial
 
 from aurora_mysql.errors import ChunkUnavailableError, StorageError
 from aurora_mysql.storage.chunks.blob_store import DAMAGED_SUFFIX, BlobStore, log_level_for, mark_object, write_quorum
+from aurora_mysql.storage.chunks.chunk_set import ChunkSet, get_owner
 from aurora_mysql.storage.chunks.codec import (
     CHUNK_BYTES,
     PART_OFFSET,
@@ -30,6 +31,7 @@ from aurora_mysql.storage.chunks.codec import (
     pack_part,
 )
 from aurora_mysql.storage.chunks.index import IndexedNames, get_index
+from aurora_mysql.storage.chunks.listing import Listing
 from aurora_mysql.util.system_cpus import count_cpus
 
 __all__ = [
@@ -123,24 +125,20 @@ class ChunkStore:
         yield from sorted(stores, key=lambda store: store.concurrency)
         yield from filter(None, [self._find_origin()])
 
-    def list_stored(self) -> set[str]:
+    def begin_listing(self, directory: str) -> Listing:
+        return Listing(self._stores, directory)
+
+    def list_stored(self, directory: str = CHUNKS_DIRECTORY) -> ChunkSet:
         """Return the chunks that every store that answers has, without a marker. Raises StorageError if too few do."""
-        listings: list[set[str]] = []
-        for store in self._stores:
-            try:
-                names = {key.rpartition("/")[2] for key in store.list_names(CHUNKS_DIRECTORY)}
-                markers = {name for name in names if name.endswith(DAMAGED_SUFFIX)}
-                listings.append(names - markers - {marker.removesuffix(DAMAGED_SUFFIX) for marker in markers})
-            except OSError as error:
-                log.log(log_level_for(error), "chunks not listed in %s: %s", store, error)
-        if len(listings) < write_quorum(self._stores):
-            raise StorageError(f"only {len(listings)} of {len(self._stores)} blob stores can be read")
-        return set.intersection(*listings)
+        listing = self.begin_listing(directory)
+        deque(listing.iter_keys(), maxlen=0)
+        return listing.select_common()
 
     def find_missing(self, names: set[str], stored_count: int) -> set[str]:
         """Return the `names` that :meth:`list_stored` lacks, in the cheaper way for about `stored_count` chunks."""
         if len(names) * _LISTED_PER_REQUEST > stored_count:
-            return names - self.list_stored()
+            stored = self.list_stored()
+            return {name for name in names if name not in stored}
         answers = zip(names, self._map_ordered(self._is_stored, names), strict=True)
         return {name for name, is_stored in answers if not is_stored}
 
@@ -157,12 +155,15 @@ class ChunkStore:
         """Store the index chunks that `names` doesn't share with the `stored` names. Raises like :meth:`put`."""
         known = set(get_index(stored))
 
-        def put(number: int) -> None:
-            name = names.index_chunks[number]
-            # A damaged one is noticed long before the scrubber marks it, and it is small.
-            self._store(name, lambda: PLAIN_CHUNKS.pack(names.load_part(number), name), must_write=True)
+        numbers = (number for number, name in enumerate(names.index_chunks) if name not in known)
+        list(self._map_ordered(lambda number: self.put_index_chunk(names.load_part(number)), numbers))
 
-        list(self._map_ordered(put, (number for number, name in enumerate(names.index_chunks) if name not in known)))
+    def put_index_chunk(self, data: bytes) -> str:
+        """Store an index chunk and return its name. Raises like :meth:`put`."""
+        name = PLAIN_CHUNKS.name(data)
+        # A damaged one is noticed long before the scrubber marks it, and it is small.
+        self._store(name, lambda: PLAIN_CHUNKS.pack(data, name), must_write=True)
+        return name
 
     def read_index(self, name: str) -> bytes:
         """Return an index chunk. This needs no key, writes nothing, and raises like :meth:`get`."""
@@ -206,6 +207,11 @@ class ChunkStore:
 
         stores = filter(None, (*source._stores, source._find_origin()))
         return all(list(self._map_ordered(try_copy, names, max(store.concurrency for store in stores))))
+
+    def map_reads[R](self, read: Callable[[str], R], names: Iterable[str]) -> Iterator[R]:
+        """Call `read` for each name, concurrently if the backend or the origin benefits. Yield the results in order."""
+        origin = self._find_origin()
+        return self._map_ordered(read, names, 1 if origin is None else origin.concurrency)
 
     def _map_ordered[T, R](self, work: Callable[[T], R], items: Iterable[T], min_threads: int = 1) -> Iterator[R]:
         return map_ordered(work, items, max(min_threads, *(store.concurrency for store in self._stores)))
@@ -302,9 +308,12 @@ class ChunkStore:
         """Check and repair every replica of `names`, add to `stats`, and return the needed chunks that are lost."""
         stats = ChunkScrubStats() if stats is None else stats
         lost: list[str] = []
-        for name in dict.fromkeys(names):
+
+        def read(name: str) -> tuple[str, list[tuple[BlobStore, bytes | None]], list[BlobStore]]:
             failed: list[BlobStore] = []
-            replicas = [(store, _read(store, name, failed)) for store in self._stores]
+            return name, [(store, _read(store, name, failed)) for store in self._stores], failed
+
+        for name, replicas, failed in self._map_ordered(read, dict.fromkeys(names)):
             stats.checked_bytes += sum(len(packed or b"") for _, packed in replicas)
             checked = [(store, packed and _verify_packed(packed, name)) for store, packed in replicas]
             if (intact := next((packed for _, packed in checked if packed), None)) is not None:
@@ -330,14 +339,14 @@ class ChunkStore:
                 store.write(to_object_key(name), mark_required(self.get_packed(name, repair=False)))
 
     def keep_only(self, names: Iterable[str], check: Callable[[], None] = lambda: None) -> int:
-        """Delete all objects except the chunks in `names`, and return how many were deleted.
+        """Delete all objects except the chunks and the files of runs in `names`, and return how many were deleted.
 
         `check` raises if the GC lock was lost, since other processes may then be storing chunks.
         """
-        keep = set(map(to_object_key, names))
+        keep = set(map(get_owner, names))
 
         def list_garbage(store: BlobStore) -> list[str]:
-            return [key for key in store.list_names(CHUNKS_DIRECTORY) if key.removesuffix(DAMAGED_SUFFIX) not in keep]
+            return [key for key in store.list_names(CHUNKS_DIRECTORY) if get_owner(to_chunk_name(key)) not in keep]
 
         return self._remove(list_garbage, check)
 

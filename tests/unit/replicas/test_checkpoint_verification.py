@@ -107,7 +107,7 @@ def test_a_background_proof_keeps_its_chunks_but_no_redo(tmp_path, monkeypatch) 
         monkeypatch.setattr(checkpointer_module, "is_mostly_new", lambda *_: False)
         monkeypatch.setattr(checkpointer_module, "is_proof_due", lambda *_: True)
         is_proving, may_end = asyncio.Event(), asyncio.Event()
-        monkeypatch.setattr(checkpointer, "_prove", lambda _: is_proving.set() or may_end.wait())
+        monkeypatch.setattr(checkpointer, "_prove", lambda *_: is_proving.set() or may_end.wait())
         lsns = []
         for number in range(3):
             lsns.append(await writer.insert(number))

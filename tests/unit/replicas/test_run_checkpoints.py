@@ -123,8 +123,8 @@ def test_only_the_conversion_leaves_the_reserve_of_the_disk_free(tmp_path, monke
         converted = writer.checkpoints.all()[0]
         assert await take_with_free(10**9)
         # The parts of the first one were stored as optional.
-        lost = [next(world.path.glob(f"volume/*/{to_object_key(name)}")) for name in converted.runs.parts]
-        for path, name in zip(lost, converted.runs.parts, strict=True):
+        lost = [next(world.path.glob(f"volume/*/{to_object_key(name)}")) for name in converted.runs.iter_parts()]
+        for path, name in zip(lost, converted.runs.iter_parts(), strict=True):
             path.unlink()
             writer.checkpoints.chunks.replicate(name)
         assert all(path.exists() for path in lost)
@@ -156,12 +156,12 @@ def test_a_lost_row_store_comes_from_an_older_state_or_gives_an_error(tmp_path, 
         await writer.run("UPDATE t SET k = -1 WHERE id = 0")
         await writer.checkpointer.take()
         newest, older = writer.checkpoints.all()
-        delete_chunks(world, set(newest.run_chunks).difference(older.run_chunks))
+        delete_chunks(world, set(newest.runs.iter_chunks()).difference(older.runs.iter_chunks()))
         writer.file.on_failure(writer.file.store, OSError("the disk has failed"))
         assert await writer.fetch(ALL_ROWS) == [(0, -1, make_text(0)), *ROWS[1:]]
 
         await until(lambda: not writer.list_remote())
-        delete_chunks(world, older.run_chunks)
+        delete_chunks(world, older.runs.iter_chunks())
         writer.file.on_failure(writer.file.store, OSError("the disk has failed"))
         assert await writer.fetch("SELECT COUNT(*), MIN(k) FROM t") == [(300, -1)]
 
@@ -184,10 +184,10 @@ def test_a_snapshot_keeps_its_runs_in_an_export_and_under_another_key(tmp_path):
         exported, chunks = open_export(tmp_path / "export")
         other = CheckpointStore(tmp_path / "other" / "volume", "other", root=RootKey.generate(), is_local=True)
         copy = reencode(exported, chunks, other.chunks, lambda _: None)
-        assert copy.has_only_runs and set(copy.all_chunks).isdisjoint(checkpoint.all_chunks)
+        assert copy.has_only_runs and set(copy.iter_chunks()).isdisjoint(checkpoint.iter_chunks())
         assert await world.restore(checkpoint=copy, store=other) == ROWS
         # The source has no key, so its secret is public.
-        store.chunks.copy_runs(other.chunks, copy.run_chunks)
+        store.chunks.copy_runs(other.chunks, copy.runs.iter_chunks())
         with pytest.raises(DamagedFileError):
             await world.restore(checkpoint=replace(checkpoint, runs=copy.runs))
 
@@ -273,7 +273,7 @@ def test_a_clone_keeps_its_origin_until_it_has_the_runs(tmp_path, monkeypatch):
         checkpoint, write = store.all()[0], LocalBlobStore.write
 
         def refuse_parts(zone, key, data):
-            if key.rpartition("/")[2] in checkpoint.runs.parts:
+            if key.rpartition("/")[2] in checkpoint.runs.iter_parts():
                 raise OSError(errno.ENOSPC, "No space left on device")
             write(zone, key, data)
 
@@ -283,14 +283,14 @@ def test_a_clone_keeps_its_origin_until_it_has_the_runs(tmp_path, monkeypatch):
         end, options = lambda: (checkpoint.lsn, checkpoint.time_us), {"share": True, "progress": lambda _: None}
         created = new_cluster.create_from_checkpoint(tmp_path / "clone", store.chunks, checkpoint, None, end, **options)
         clone = CheckpointStore(tmp_path / "clone" / "volume", created.cluster_id, is_local=True)
-        with clone.pin_runs(checkpoint.runs.parts):
+        with clone.pin_runs(checkpoint.runs):
             with monkeypatch.context() as patch, pytest.raises(StorageError, match="could store a chunk"):
                 patch.setattr(LocalBlobStore, "write", refuse_parts)
                 OriginCopier(clone).copy()
             with monkeypatch.context() as patch, pytest.raises(StorageError, match="or add a bucket"):
                 patch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(total=10**10, free=2 * 10**9 + 500_000))
                 OriginCopier(clone).copy()
-            assert clone.chunks.list_stored().isdisjoint(checkpoint.runs.parts)
+            assert clone.chunks.list_stored().isdisjoint(checkpoint.runs.iter_parts())
             OriginCopier(clone).copy()
         assert clone.origin.find_store() is None and await world.restore(store=clone) == ROWS
 
@@ -300,7 +300,7 @@ def test_a_clone_keeps_its_origin_until_it_has_the_runs(tmp_path, monkeypatch):
 def test_a_checkpoint_has_its_own_parts_and_fills_no_disk_for_them(tmp_path, monkeypatch):
     async def work(world):
         writer = await world.add_writer()
-        store, parts = writer.checkpoints, writer.checkpoints.all()[0].runs.parts
+        store, parts = writer.checkpoints, list(writer.checkpoints.all()[0].runs.iter_parts())
         assert all(store.chunks.share_with(store.origin.links, name) for name in parts)
         delete_chunks(world, parts)
         await writer.run("CREATE DATABASE e")
@@ -320,7 +320,7 @@ def test_the_next_checkpoint_stores_a_lost_part_again(tmp_path, monkeypatch):
 
     async def work(world):
         writer = await world.add_writer()
-        delete_chunks(world, writer.checkpoints.all()[0].runs.parts)
+        delete_chunks(world, writer.checkpoints.all()[0].runs.iter_parts())
         with pytest.raises(StorageError, match="no intact replica"):
             verify_runs(writer.checkpoints, writer.checkpoints.all()[0])
         await writer.run("CREATE DATABASE e")

@@ -154,7 +154,7 @@ def test_no_needed_chunk_is_collected(tmp_path, monkeypatch, seed, url):
                 actors[number].close()  # like a crash, this ends the actor's pins
                 actors[number] = kinds[number]()
             stored, kept = world.store.chunks.list_stored(), world.store.all()
-            assert all(stored.issuperset(state.all_chunks) for state in (*kept, *world.store.snapshots()))
+            assert all(stored.issuperset(state.iter_chunks()) for state in (*kept, *world.store.snapshots()))
             assert any(checkpoint.proved for checkpoint in kept)
     finally:
         for actor in actors:

@@ -63,7 +63,7 @@ class Instance:
     def assert_exact(self):
         """Assert that the newest checkpoint is right, and that each zone has the needed chunks and no others."""
         needed = {
-            to_object_key(name) for one in (*self.store.all(), *self.store.snapshots()) for name in one.all_chunks
+            to_object_key(name) for one in (*self.store.all(), *self.store.snapshots()) for name in one.iter_chunks()
         }
         assert [set(zone.list_names("chunks")) for zone in self.store.location] == [needed] * 3
         assert read_checkpoint(self.store, self.store.all()[0]) == self.model.content
@@ -198,7 +198,7 @@ def test_the_sweep_removes_orphans_and_fills_a_zone_that_was_away(instance):
 
 
 def test_a_checkpoint_that_expires_during_the_sweep_is_no_loss(instance, monkeypatch):
-    first, sweeper = set(instance.checkpoint().all_chunks), Sweeper(instance.store)
+    first, sweeper = set(instance.checkpoint().iter_chunks()), Sweeper(instance.store)
     list_directory = sweeper._list
 
     def expire_and_list(directory):
@@ -214,7 +214,7 @@ def test_a_checkpoint_that_expires_during_the_sweep_is_no_loss(instance, monkeyp
 
 
 def test_a_damaged_manifest_retains_the_chunks_of_its_index(instance):
-    names = set(instance.checkpoint().all_chunks)
+    names = set(instance.checkpoint().iter_chunks())
     for path in instance.root.glob("volume/*/checkpoints/*"):
         path.write_bytes(path.read_bytes()[5:])
     instance.store.collect()

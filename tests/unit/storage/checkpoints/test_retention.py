@@ -13,7 +13,9 @@ from aurora_mysql.storage.checkpoints.retention import (
     find_conversion,
     log_floor_lsn,
 )
-from aurora_mysql.storage.chunks.manifest import Checkpoint, SharedRuns
+from aurora_mysql.storage.chunks.codec import name_part
+from aurora_mysql.storage.chunks.manifest import Checkpoint
+from aurora_mysql.storage.chunks.shared_runs import SharedRuns
 
 MINUTE_US = 60_000_000
 NOW = 10_000 * MINUTE_US
@@ -79,7 +81,8 @@ def test_redo_limit_determines_the_floor_lsn(segments: list[tuple[int, int]], li
 
 
 def with_base(lsn: int, base: object, *, chunks: int = 2000, proved: bool = False) -> Checkpoint:
-    runs = SharedRuns("root", (f"own-{lsn}", *(f"{base}-{number}" for number in range(chunks))), has_all_tables=True)
+    files = (name_part(f"own-{lsn}".ljust(32), 1), name_part(f"base-{base}".ljust(32), chunks))
+    runs = SharedRuns("root", files, has_all_tables=True)
     return Checkpoint(lsn, 1, 1, "cluster", (), proved=proved, runs=runs)
 
 

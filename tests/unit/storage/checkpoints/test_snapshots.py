@@ -43,7 +43,7 @@ def newest(checkpoints: object) -> Checkpoint:
 def assert_all_readable(store: CheckpointStore) -> None:
     """Assert that every listed checkpoint and snapshot is readable."""
     for state in [*store.all(), *store.snapshots()]:
-        for name in state.all_chunks:
+        for name in state.iter_chunks():
             store.chunks.get(name)
 
 
@@ -193,7 +193,7 @@ def test_interrupted_collection_loses_nothing(tmp_path: Path, monkeypatch: pytes
         publish(root, 50, b"e")
         assert_all_readable(store)
         states = [*store.all(), *store.snapshots()]
-        assert files(root) == {name for state in states for name in state.all_chunks}
+        assert files(root) == {name for state in states for name in state.iter_chunks()}
         if ended:
             break
         cut += 1

@@ -179,9 +179,14 @@ impl LockManager {
         if held.names.is_empty() && held.gap_tables.is_empty() {
             self.owners.remove(&owner);
         }
-        let btree_map::Entry::Occupied(mut entry) = self.locks.entry(name) else {
-            unreachable!("a held lock is in the table")
+        // Statements usually lock their rows in ascending order, and the newest lock is released first.
+        let is_last = self.locks.last_key_value().is_some_and(|(last, _)| *last == name);
+        let found = if is_last {
+            self.locks.last_entry().map(btree_map::Entry::Occupied)
+        } else {
+            Some(self.locks.entry(name))
         };
+        let Some(btree_map::Entry::Occupied(mut entry)) = found else { unreachable!("a held lock is in the table") };
         match entry.get_mut() {
             Lock::Single(..) => drop(entry.remove()),
             Lock::Shared(shared) => {

@@ -15,6 +15,14 @@ impl IndexCheck {
         Self(index_check::IndexCheck::new(table.table.clone()))
     }
 
+    fn save(&self) -> Vec<u8> {
+        self.0.save()
+    }
+
+    fn resume(&mut self, saved: &[u8]) -> PyResult<()> {
+        Ok(self.0.resume(saved)?)
+    }
+
     fn step(&mut self, py: Python) -> PyResult<Option<Vec<usize>>> {
         Ok(py.detach(|| self.0.step())?)
     }

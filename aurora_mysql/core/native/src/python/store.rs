@@ -18,6 +18,7 @@ use crate::base::ids::Lsn;
 use crate::runs::cipher::{Salt, Secret};
 use crate::runs::cold_disk::{CachedPages, ColdDisk};
 use crate::runs::disk::Disk;
+use crate::runs::manifest_page::encode_index;
 use crate::runs::objects::PART_BYTES;
 use crate::store;
 use crate::store::definition::Origin;
@@ -156,6 +157,20 @@ impl Store {
         failure.map_or_else(|| Ok(root?), Err)
     }
 
+    fn write_pages(&self, py: Python, upload: Py<PyAny>) -> PyResult<()> {
+        for plan in py.detach(|| self.0.plan_pages()) {
+            if let Some(page) = py.detach(|| self.0.write_page(&plan))? {
+                let index = upload.call1(py, (RunFile(page.file.clone()), encode_index(&page.members)))?.extract(py)?;
+                py.detach(|| self.0.add_page(&plan, &page, index))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn expand_pages(&self, py: Python) -> PyResult<bool> {
+        Ok(py.detach(|| self.0.expand_pages())?)
+    }
+
     fn list_files(&self) -> Vec<RunFile> {
         self.0.file.list_files().into_iter().map(RunFile).collect()
     }
@@ -208,6 +223,11 @@ impl Store {
     #[getter]
     fn unmerged_runs(&self) -> usize {
         self.0.count_unmerged()
+    }
+
+    #[getter]
+    fn most_runs(&self) -> usize {
+        self.0.count_most_runs()
     }
 
     #[getter]

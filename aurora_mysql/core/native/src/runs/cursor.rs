@@ -32,10 +32,47 @@ impl Place {
     }
 }
 
-/// Stands at an entry. A method that returns false has passed the run's end, and the cursor is then of no further use.
-pub struct Cursor<'a> {
+/// One file of a run.
+#[derive(Clone)]
+struct Source<'a> {
     files: &'a [Arc<File>],
     number: usize,
+    /// Set if the run has a page at that place.
+    member: Option<Arc<File>>,
+}
+
+impl<'a> Source<'a> {
+    /// Takes the listed file, or its first member that has a key from `key` on.
+    #[inline]
+    fn open(files: &'a [Arc<File>], number: usize, key: &[u8]) -> Result<Self> {
+        let member = files[number].get_summary().map(|_| files[number].find_member(key)).transpose()?;
+        Ok(Self { files, number, member })
+    }
+
+    /// Takes the listed file, or the member that a walk meets first.
+    fn enter(files: &'a [Arc<File>], number: usize, backwards: bool) -> Result<Self> {
+        Self::open(files, number, if backwards { &files[number].descriptor.last_key } else { &[] })
+    }
+
+    #[inline]
+    fn get(&self) -> &File {
+        self.member.as_ref().unwrap_or_else(|| &self.files[self.number])
+    }
+
+    fn find_next(&self, backwards: bool) -> Result<Option<Self>> {
+        if let Some(member) = &self.member
+            && let Some(next) = self.files[self.number].find_neighbour(member, backwards)?
+        {
+            return Ok(Some(Self { member: Some(next), ..*self }));
+        }
+        let next = if backwards { self.number.wrapping_sub(1) } else { self.number + 1 };
+        (next < self.files.len()).then(|| Self::enter(self.files, next, backwards)).transpose()
+    }
+}
+
+/// Stands at an entry. A method that returns false has passed the run's end, and the cursor is then of no further use.
+pub struct Cursor<'a> {
+    source: Source<'a>,
     has_lsns: bool,
     /// For the blocks that the cursor steps into.
     access: Access,
@@ -50,8 +87,8 @@ pub struct Cursor<'a> {
 impl<'a> Cursor<'a> {
     /// Finds the first entry of one file after `target`.
     #[inline]
-    fn seek_in_file(files: &'a [Arc<File>], number: usize, target: Target, access: Access) -> Result<Option<Self>> {
-        let (file, block) = (&*files[number], files[number].read_root()?.into_owned());
+    fn seek_in_file(source: Source<'a>, target: Target, access: Access) -> Result<Option<Self>> {
+        let (file, block) = (source.get(), source.get().read_root()?.into_owned());
         let root = Place { at: file.search(&block, target), block };
         if root.at == root.block.len() {
             return Ok(None);
@@ -64,24 +101,33 @@ impl<'a> Cursor<'a> {
         let (data, is_cached) = descend(&index)?;
         let access = if access == Access::Search { Access::Scan } else { access };
         let has_lsns = file.descriptor.has_lsns;
-        Ok(Some(Self { files, number, has_lsns, access, root, index, data, is_cached, skipped_keys: 0 }))
+        Ok(Some(Self { source, has_lsns, access, root, index, data, is_cached, skipped_keys: 0 }))
     }
 
     /// Stands at the first or the last entry of a file.
-    fn enter(files: &'a [Arc<File>], number: usize, backwards: bool, access: Access) -> Result<Self> {
-        let file = &*files[number];
+    fn enter(source: Source<'a>, backwards: bool, access: Access) -> Result<Self> {
+        let file = source.get();
         let root = Place::enter(file.read_root()?.into_owned(), backwards);
         let index = Place::enter(file.read_block(Pointer::decode(&root.block, root.at, 0)?, access)?.0, backwards);
         let (block, is_cached) = file.read_block(Pointer::decode(&index.block, index.at, 0)?, access)?;
         let (data, has_lsns) = (Place::enter(block, backwards), file.descriptor.has_lsns);
-        Ok(Self { files, number, has_lsns, access, root, index, data, is_cached, skipped_keys: 0 })
+        Ok(Self { source, has_lsns, access, root, index, data, is_cached, skipped_keys: 0 })
     }
 
     /// Finds the newest version of the first key from `key` on.
     #[inline]
     pub fn seek(files: &'a [Arc<File>], key: &[u8], access: Access) -> Result<Option<Self>> {
         let number = find_file(files, key);
-        if number < files.len() { Self::seek_in_file(files, number, Target::before(key), access) } else { Ok(None) }
+        if number == files.len() {
+            return Ok(None);
+        }
+        Self::seek_in_file(Source::open(files, number, key)?, Target::before(key), access)
+    }
+
+    /// Like `seek`, for the entries of a page itself.
+    pub fn seek_in_page(page: &'a Arc<File>, key: &[u8], access: Access) -> Result<Option<Self>> {
+        let source = Source { files: std::slice::from_ref(page), number: 0, member: None };
+        Self::seek_in_file(source, Target::before(key), access)
     }
 
     /// Finds the first key of a range that has a version for a read at `lsn`, and stands at that version.
@@ -103,21 +149,13 @@ impl<'a> Cursor<'a> {
             let last = files.partition_point(|file| &file.descriptor.first_key[..] < range.end) - 1;
             match Self::seek(&files[..=last], range.end, access)? {
                 Some(mut cursor) => cursor.step(true)?.then_some(cursor),
-                None => Some(Self::enter(files, last, true, access)?),
+                None => Some(Self::enter(Source::enter(files, last, true)?, true, access)?),
             }
         } else {
             Self::seek(files, range.start, access)?
         };
         let Some(mut cursor) = found else { return Ok(None) };
         Ok(cursor.settle(range, backwards, lsn)?.then_some(cursor))
-    }
-
-    pub fn get_file(&self) -> &'a Arc<File> {
-        &self.files[self.number]
-    }
-
-    pub fn is_at_file_start(&self) -> bool {
-        self.data.at == 0 && self.index.at == 0 && self.root.at == 0
     }
 
     #[inline]
@@ -128,7 +166,7 @@ impl<'a> Cursor<'a> {
 
     #[inline]
     pub fn get_lsn(&self) -> Lsn {
-        let last_lsn = self.get_file().descriptor.last_lsn;
+        let last_lsn = self.source.get().descriptor.last_lsn;
         Lsn(if self.has_lsns { split_lsn(self.data.block.get_key(self.data.at)).1 } else { last_lsn })
     }
 
@@ -145,7 +183,7 @@ impl<'a> Cursor<'a> {
     }
 
     fn leave_block(&mut self, backwards: bool) -> Result<bool> {
-        let (file, access) = (self.get_file(), self.access);
+        let (file, access) = (self.source.get(), self.access);
         let read_child = |parent: &Place| file.read_block(Pointer::decode(&parent.block, parent.at, 0)?, access);
         if !self.index.step(backwards) {
             if !self.root.step(backwards) {
@@ -158,12 +196,10 @@ impl<'a> Cursor<'a> {
         Ok(true)
     }
 
-    pub fn leave_file(&mut self, backwards: bool) -> Result<bool> {
-        let next = if backwards { self.number.wrapping_sub(1) } else { self.number + 1 };
-        if next < self.files.len() {
-            *self = Self { skipped_keys: self.skipped_keys, ..Self::enter(self.files, next, backwards, self.access)? };
-        }
-        Ok(next < self.files.len())
+    fn leave_file(&mut self, backwards: bool) -> Result<bool> {
+        let Some(next) = self.source.find_next(backwards)? else { return Ok(false) };
+        *self = Self { skipped_keys: self.skipped_keys, ..Self::enter(next, backwards, self.access)? };
+        Ok(true)
     }
 
     /// Moves to the next key that has a version for a read at `lsn`, unless that is far beyond `range`.
@@ -193,7 +229,7 @@ impl<'a> Cursor<'a> {
 
     /// Moves to the first entry after a place in the current file.
     fn jump(&mut self, target: Target) -> Result<bool> {
-        match Self::seek_in_file(self.files, self.number, target, self.access)? {
+        match Self::seek_in_file(self.source.clone(), target, self.access)? {
             Some(found) => *self = Self { skipped_keys: self.skipped_keys, ..found },
             None => return self.leave_file(false),
         }

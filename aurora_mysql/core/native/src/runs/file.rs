@@ -17,13 +17,13 @@ use super::block::{BLOCK_BYTES, Block, compare};
 use super::cache::Cached;
 use super::cipher::{Key, Salt, decompress};
 use super::extents::Extents;
+use super::manifest_page::PageSummary;
 use super::page_waits::PAGES_READ;
 use super::sums::Sum;
 use crate::base::error::{Error, Result};
 use crate::base::ids::Lsn;
 use crate::values::key;
 
-pub const FILE_VERSION: u32 = 2;
 pub const KEY_PURPOSE: &str = "run";
 pub(super) const MAX_BLOCK_BYTES: usize = 1 << 30;
 /// Every read needs its file's root, so one of up to this size stays outside the cache. Only long keys give a larger one.
@@ -76,9 +76,19 @@ impl FilterKind {
     }
 }
 
+/// The position of a variant is stored, as the version of the file's format.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub enum Content {
+    Unused0,
+    Unused1,
+    #[default]
+    Entries,
+    Page(Box<PageSummary>),
+}
+
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Descriptor {
-    pub version: u32,
+    pub content: Content,
     /// It is random, so it also names the file.
     pub salt: Salt,
     pub first_key: Vec<u8>,
@@ -139,24 +149,35 @@ pub struct File {
     pub extents: Arc<Extents>,
     /// The shared objects have the file, as far as the store's owner knows.
     pub is_shared: AtomicBool,
-    number: u64,
+    /// Identifies the file in the cache. The members of a page have the following numbers.
+    pub(super) number: u64,
+    /// A read has opened it from a page, and its blocks stay in the cache after that read.
+    is_member: bool,
     pub(super) key: OnceLock<Key>,
     root: OnceLock<Block>,
 }
 
 impl File {
-    /// `number` is from `assign_file_number`.
+    /// `number` is from `assign_file_numbers`.
     pub(super) fn new(descriptor: Descriptor, extents: Extents, number: u64, root: Option<Block>) -> Self {
-        let root = root.map_or_else(OnceLock::new, OnceLock::from);
-        Self { descriptor, extents: Arc::new(extents), is_shared: false.into(), number, key: OnceLock::new(), root }
+        let (root, extents) = (root.map_or_else(OnceLock::new, OnceLock::from), Arc::new(extents));
+        Self { descriptor, extents, is_shared: false.into(), number, is_member: false, key: OnceLock::new(), root }
+    }
+
+    pub(super) fn new_member(descriptor: Descriptor, extents: Extents, number: u64) -> Self {
+        let mut file = Self::new(descriptor, extents, number, None);
+        file.is_member = true;
+        file
     }
 
     /// A file that `is_private` belongs to a manifest, and is not listed among those of the runs.
     pub fn open(descriptor: Descriptor, extents: Extents, is_private: bool) -> Result<Arc<Self>> {
-        if descriptor.version != FILE_VERSION {
-            return Err(Error::Storage(format!("a run has format {}, not {FILE_VERSION}", descriptor.version)));
-        }
-        let number = extents.local.assign_file_number();
+        let members = match &descriptor.content {
+            Content::Entries => 0,
+            Content::Page(summary) => summary.count,
+            Content::Unused0 | Content::Unused1 => return Err(Error::Storage("a run has an unknown format".into())),
+        };
+        let number = extents.local.assign_file_numbers(1 + u64::from(members));
         Ok(Self::new(descriptor, extents, number, None).publish(is_private))
     }
 
@@ -205,10 +226,7 @@ impl File {
             self.search_child(&block, target).map(|place| Some((block, place)))
         };
         let Some((index, place)) = descend(root, at)? else { return Ok(None) };
-        Ok(descend(&index, place)?.filter(|(block, place)| {
-            let stored = block.get_key(*place);
-            key == if self.descriptor.has_lsns { split_lsn(stored).0 } else { stored }
-        }))
+        Ok(descend(&index, place)?.filter(|(block, place)| key == self.strip_lsn(block.get_key(*place))))
     }
 
     /// Like `search`, for a block whose last entry follows `target` according to its parent.
@@ -223,20 +241,24 @@ impl File {
         if let Some(root) = self.root.get() {
             return Ok(Cow::Borrowed(root));
         }
-        if self.descriptor.root.plain_bytes as usize > MAX_PINNED_BYTES {
+        if self.is_member || self.descriptor.root.plain_bytes as usize > MAX_PINNED_BYTES {
             return Ok(Cow::Owned(self.read_block(self.descriptor.root, Access::Search)?.0));
         }
         let root = self.read_block(self.descriptor.root, Access::Bypass)?.0;
         Ok(Cow::Borrowed(self.root.get_or_init(|| root)))
     }
 
-    /// Adds the last keys of the data blocks that are in memory, unless their index is not.
-    pub fn list_cached_keys(&self, keys: &mut Vec<Vec<u8>>) {
+    #[inline]
+    pub(super) fn strip_lsn<'a>(&self, stored: &'a [u8]) -> &'a [u8] {
+        if self.descriptor.has_lsns { split_lsn(stored).0 } else { stored }
+    }
+
+    /// Passes on the data blocks that are in memory, unless their index is not.
+    pub(super) fn visit_cached_blocks(&self, mut visit: impl FnMut(&Block)) {
         let get = |parent: &Block, at| self.get_cached(Pointer::decode(parent, at, 0).ok()?, Access::Bypass);
         let root = self.root.get().cloned().or_else(|| self.get_cached(self.descriptor.root, Access::Bypass));
         for index in root.iter().flat_map(|root| (0..root.len()).filter_map(|at| get(root, at))) {
-            let cached = (0..index.len()).filter(|&at| get(&index, at).is_some()).map(|at| index.get_key(at));
-            keys.extend(cached.map(|key| if self.descriptor.has_lsns { split_lsn(key).0 } else { key }.to_vec()));
+            (0..index.len()).filter_map(|at| get(&index, at)).for_each(|block| visit(&block));
         }
     }
 
@@ -249,8 +271,7 @@ impl File {
         let needs_index = average_bytes > *left_bytes;
         let mut pass = |block: &Block, at, size_bytes| {
             *left_bytes = left_bytes.saturating_sub(size_bytes);
-            let key = block.get_key(at);
-            (*left_bytes == 0).then(|| if self.descriptor.has_lsns { split_lsn(key).0 } else { key }.to_vec())
+            (*left_bytes == 0).then(|| self.strip_lsn(block.get_key(at)).to_vec())
         };
         for at in self.search(root, target)..root.len() {
             if !needs_index {
@@ -334,10 +355,9 @@ impl File {
 
 impl Drop for File {
     fn drop(&mut self) {
-        self.extents.local.note_dropped(
-            self.descriptor.salt,
-            self.number,
-            self.descriptor.root.number.saturating_add(1),
-        );
+        if !self.is_member {
+            let blocks = self.descriptor.root.number.saturating_add(1);
+            self.extents.local.note_dropped(self.descriptor.salt, self.number, blocks);
+        }
     }
 }

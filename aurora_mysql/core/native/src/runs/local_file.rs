@@ -255,8 +255,8 @@ impl LocalFile {
         self.cache.weight() < self.cache.capacity() / 4 * 3
     }
 
-    pub(super) fn assign_file_number(&self) -> u64 {
-        self.next_file_number.fetch_add(1, Relaxed)
+    pub(super) fn assign_file_numbers(&self, count: u64) -> u64 {
+        self.next_file_number.fetch_add(count, Relaxed)
     }
 
     pub(super) fn register(&self, file: File) -> Arc<File> {

@@ -2,16 +2,19 @@
 //!
 //! The result replaces the target's files as it becomes complete, so a merge needs little extra space. The newer inputs
 //! stay above it until the end, and only repeat what it has. A merge can therefore be abandoned after any step.
+//! A page that the merge can't keep whole is first replaced by its members in the tree.
 
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::block::compare;
-use super::cursor::{Cursor, find_file};
-use super::file::{Access, File};
+use super::cursor::find_file;
+use super::file::File;
 use super::injected_bugs::count_writes;
 use super::local_file::LocalFile;
+use super::manifest_page::MAX_MEMBERS;
+use super::merge_input::Input;
 use super::policy::RunSize;
 use super::sums::{MergeInputs, Sum, report_difference};
 use super::tree::{Effect, Run, Tree};
@@ -68,7 +71,7 @@ impl Conditions {
         let measure_growth = |run: &Arc<Run>| {
             let (plain_bytes, is_released) = (count_bytes(&run.files), run.find_last_lsn() <= self.horizon_lsn);
             let new_bytes = plain_bytes.saturating_sub(if is_released { run.effect.replaced_bytes } else { 0 });
-            let stored_bytes: u64 = run.files.iter().map(|file| file.stored_bytes()).sum();
+            let stored_bytes: u64 = run.files.iter().map(|file| file.measure_total_bytes()).sum();
             (stored_bytes as f64 * new_bytes as f64 / plain_bytes.max(1) as f64) as u64
         };
         let largest_bytes = target.files.iter().map(|file| file.stored_bytes()).max().unwrap_or(0);
@@ -78,24 +81,31 @@ impl Conditions {
     /// Returns true if rewriting a file on its own would gain nothing.
     fn may_keep(self, file: &File, drops_tombstones: bool) -> bool {
         let descriptor = &file.descriptor;
-        let has_garbage = descriptor.has_lsns || descriptor.has_tombstones && drops_tombstones;
+        let has_lsns = file.get_summary().map_or(descriptor.has_lsns, |summary| summary.has_lsns);
+        let has_garbage = has_lsns || descriptor.has_tombstones && drops_tombstones;
         let has_full_root = descriptor.root.plain_bytes as usize >= MAX_ROOT_BYTES;
         let is_large = descriptor.plain_bytes >= self.file_bytes / KEPT_DIVISOR || has_full_root;
         is_large && !(has_garbage && Lsn(descriptor.last_lsn) <= self.horizon_lsn)
     }
 }
 
-/// Files that replace those of the target in a range of keys.
-pub struct Progress {
-    start: Vec<u8>,
-    /// The merge is complete if the range has no end.
-    end: Option<Vec<u8>>,
-    files: Vec<Arc<File>>,
+/// What a step changes in the tree.
+pub enum Progress {
+    /// Files that replace those of the target in a range of keys. The merge is complete if the range has no end.
+    Merged {
+        start: Vec<u8>,
+        end: Option<Vec<u8>>,
+        files: Vec<Arc<File>>,
+    },
+    Expanded {
+        page: Arc<File>,
+        members: Vec<Arc<File>>,
+    },
 }
 
 impl Progress {
     pub fn is_complete(&self) -> bool {
-        self.end.is_none()
+        matches!(self, Self::Merged { end: None, .. })
     }
 }
 
@@ -145,46 +155,54 @@ impl Merge {
         tree.runs.iter().position(|run| run.number == self.inputs[0])
     }
 
+    /// Returns true unless the merge has yet to read or to replace this file of a run.
+    pub fn has_passed(&self, run: &Run, file: &File) -> bool {
+        !self.inputs.contains(&run.number) || file.descriptor.last_key < self.published_to
+    }
+
     /// Merges some keys. Returns what `publish` can then change in the tree, if anything.
     pub fn step(&mut self, tree: &Tree, first: usize) -> Result<Option<Progress>> {
         let runs = &tree.runs[first..][..self.inputs.len()];
-        let (target, mut cursors) = (runs.len() - 1, Vec::with_capacity(runs.len()));
+        let (target, mut inputs) = (runs.len() - 1, Vec::with_capacity(runs.len()));
         for (age, run) in runs.iter().enumerate() {
-            cursors.extend(Cursor::seek(&run.files, &self.position, Access::Bypass)?.map(|cursor| (age, cursor)));
+            inputs.extend(Input::seek(age, &run.files, &self.position)?);
         }
-        cursors.sort_by(|a, b| a.1.get_key().cmp(b.1.get_key()));
+        inputs.sort_by(|a, b| a.get_key().cmp(b.get_key()));
         let (mut read_bytes, mut end_lsn, mut is_first) = (0, NEWEST, true);
-        while let Some(((age, cursor), others)) = cursors.split_first_mut() {
-            let is_new_key = std::mem::take(&mut is_first) || cursor.get_key() != self.position;
+        while let Some(input) = inputs.first() {
+            let is_new_key = std::mem::take(&mut is_first) || input.get_key() != self.position;
+            let kept = input.get_unread().filter(|file| {
+                is_new_key
+                    && self.conditions.may_keep(file, self.drops_tombstones)
+                    && inputs.get(1).is_none_or(|other| other.get_key() > &file.descriptor.last_key[..])
+            });
             if is_new_key {
-                cursor.get_key().clone_into(&mut self.position);
+                input.get_key().clone_into(&mut self.position);
                 end_lsn = NEWEST;
-                let has_output = self.writer.measure_untaken_bytes() >= self.conditions.file_bytes / PUBLISHED_DIVISOR;
                 // The target's files are replaced whole.
-                let is_at_boundary = |age: usize, cursor: &Cursor| age != target || cursor.is_at_file_start();
-                let publishes = has_output
-                    && self.has_passed_target
-                    && is_at_boundary(*age, cursor)
-                    && others.iter().all(|(age, other)| is_at_boundary(*age, other));
-                if publishes || read_bytes >= STEP_BYTES {
+                let publishes = self.has_passed_target
+                    && self.has_output()
+                    && inputs.iter().all(|it| it.age != target || it.get_unread().is_some());
+                let page = if kept.is_none() { find_page(&inputs, &self.position) } else { None };
+                if publishes || page.is_some() || read_bytes >= STEP_BYTES {
                     self.remaining_bytes = self.remaining_bytes.saturating_sub(read_bytes);
-                    return publishes.then(|| self.take_progress(runs, Some(self.position.clone()))).transpose();
+                    return match page {
+                        _ if publishes => self.take_progress(runs, Some(self.position.clone())).map(Some),
+                        Some(page) => Ok(Some(Progress::Expanded { page: page.clone(), members: page.expand()? })),
+                        None => Ok(None),
+                    };
                 }
             }
-            self.has_passed_target |= *age == target;
-            let file = cursor.get_file();
-            let goes_on = if is_new_key
-                && cursor.is_at_file_start()
-                && self.conditions.may_keep(file, self.drops_tombstones)
-                && others.first().is_none_or(|(_, other)| other.get_key() > &file.descriptor.last_key[..])
-            {
-                self.read.passed[*age] += file.descriptor.sum;
+            let age = input.age;
+            self.has_passed_target |= age == target;
+            if let Some(file) = kept {
+                self.read.passed[age] += file.sum_entries();
                 self.writer.push_file(file.clone())?;
-                cursor.leave_file(false)?
             } else {
+                let cursor = inputs[0].read()?;
                 let (lsn, value) =
                     (Some(cursor.get_lsn()).filter(|&lsn| lsn > self.conditions.horizon_lsn), cursor.get_value());
-                self.read.add(*age, cursor.get_key(), value);
+                self.read.add(age, cursor.get_key(), value);
                 let writes = count_writes("a merge", &self.position, value.is_none());
                 // A read takes the newest run's version, so one that isn't older than that is never seen.
                 if lsn.unwrap_or(OLDEST) < end_lsn && writes > 0 {
@@ -196,16 +214,22 @@ impl Merge {
                     }
                 }
                 read_bytes += (ENTRY_BYTES + self.position.len() + value.map_or(0, <[u8]>::len)) as u64;
-                cursor.step(false)?
-            };
-            if goes_on { restore_order(&mut cursors) } else { drop(cursors.remove(0)) }
+            }
+            if inputs[0].step()? { restore_order(&mut inputs) } else { drop(inputs.remove(0)) }
         }
         self.take_progress(runs, None).map(Some)
     }
 
+    /// Returns true if the result is worth publishing. Kept files can become pages again only after that.
+    #[inline]
+    fn has_output(&self) -> bool {
+        self.writer.measure_untaken_bytes() >= self.conditions.file_bytes / PUBLISHED_DIVISOR
+            || self.writer.count_untaken_files() >= MAX_MEMBERS
+    }
+
     /// Checks that all of the files which are about to be replaced were read, and that the result shows the same rows.
     fn prove(&mut self, runs: &[Arc<Run>], end: Option<&[u8]>) -> Result<()> {
-        let add_up = |files: &[Arc<File>]| files.iter().map(|file| file.descriptor.sum).sum::<Sum>();
+        let add_up = |files: &[Arc<File>]| files.iter().map(|file| file.sum_entries()).sum::<Sum>();
         let (target, newer) = runs.split_last().expect("a merge has a target");
         let replaced = &target.files[locate_files(&target.files, &self.published_to, end)];
         let has_target = std::mem::take(&mut self.read.passed[newer.len()]) == add_up(replaced);
@@ -223,17 +247,21 @@ impl Merge {
         self.prove(runs, end.as_deref())?;
         self.has_passed_target = false;
         let start = std::mem::replace(&mut self.published_to, end.clone().unwrap_or_default());
-        Ok(Progress { start, end, files: self.writer.take_files()? })
+        Ok(Progress::Merged { start, end, files: self.writer.take_files()? })
     }
 
     /// Puts the outcome of a step into the tree, which may have got further runs since.
     pub fn publish(&self, tree: &mut Tree, progress: Progress) {
         let Some(first) = self.locate(tree) else { return };
+        let (start, end, merged) = match progress {
+            Progress::Merged { start, end, files } => (start, end, files),
+            Progress::Expanded { page, members } => return tree.expand_page(&page, &members),
+        };
         let inputs = first..first + self.inputs.len();
         let target = &tree.runs[inputs.end - 1];
         let mut files = target.files.clone();
-        files.splice(locate_files(&files, &progress.start, progress.end.as_deref()), progress.files);
-        if progress.end.is_some() {
+        files.splice(locate_files(&files, &start, end.as_deref()), merged);
+        if end.is_some() {
             let run = Run { number: target.number, files, effect: target.effect, read_cost_bytes: 0.into() };
             tree.runs[inputs.end - 1] = Arc::new(run);
             return;
@@ -256,14 +284,21 @@ fn count_bytes(files: &[Arc<File>]) -> u64 {
     files.iter().map(|file| file.descriptor.plain_bytes).sum()
 }
 
-/// Moves the first cursor to its place among the others, which are ordered by their keys and then by their runs' ages.
+/// Returns a page that begins with `key`, which is the first input's.
 #[inline]
-fn restore_order(cursors: &mut [(usize, Cursor)]) {
+fn find_page<'a>(inputs: &[Input<'a>], key: &[u8]) -> Option<&'a Arc<File>> {
+    let mut unread = inputs.iter().filter_map(Input::get_unread);
+    unread.find(|file| file.get_summary().is_some() && file.descriptor.first_key == key)
+}
+
+/// Moves the first input to its place among the others, which are ordered by their keys and then by their runs' ages.
+#[inline]
+fn restore_order(inputs: &mut [Input]) {
     let mut at = 0;
-    while let [(age, one), (next_age, next), ..] = &cursors[at..]
-        && compare(one.get_key(), next.get_key()).then(age.cmp(next_age)).is_gt()
+    while let [one, next, ..] = &inputs[at..]
+        && compare(one.get_key(), next.get_key()).then(one.age.cmp(&next.age)).is_gt()
     {
-        cursors.swap(at, at + 1);
+        inputs.swap(at, at + 1);
         at += 1;
     }
 }

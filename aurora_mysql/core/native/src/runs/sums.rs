@@ -11,7 +11,7 @@ use crate::base::error::Error;
 
 pub type Sum = Wrapping<u64>;
 
-/// The files' descriptors have sums of this hash, so a change needs a new `FILE_VERSION`.
+/// The files' descriptors have sums of this hash, so a change needs a new variant of `Content`.
 #[inline]
 pub fn hash_entry(key: &[u8], value: Option<&[u8]>) -> Sum {
     combine_hashes(xxh3_64(key), value.map_or(0, xxh3_64))

@@ -11,6 +11,7 @@ use super::NEWEST;
 use super::block::{Block, compare};
 use super::cursor::{Cursor, find_file, is_past};
 use super::file::{Access, File, FilterKind};
+use super::manifest_page::visit_files;
 use super::page_waits::{Waits, run_with};
 use super::sealed_blocks::run_in_parallel;
 use crate::base::error::{Error, Result};
@@ -56,6 +57,17 @@ impl Run {
         Arc::new(Self { number: self.number, files: self.files.clone(), effect, read_cost_bytes: 0.into() })
     }
 
+    /// Replaces consecutive files, if the run has them, by others with the same entries.
+    pub fn replace_files(run: &mut Arc<Self>, old: &[Arc<File>], new: &[Arc<File>]) {
+        let start = find_file(&run.files, &old[0].descriptor.first_key);
+        let (before, rest) = run.files.split_at(start);
+        if rest.iter().take(old.len()).map(Arc::as_ptr).eq(old.iter().map(Arc::as_ptr)) {
+            let (files, read_cost_bytes) =
+                ([before, new, &rest[old.len()..]].concat(), run.read_cost_bytes.load(Relaxed));
+            *run = Arc::new(Self { files, read_cost_bytes: read_cost_bytes.into(), ..**run });
+        }
+    }
+
     pub fn find_last_lsn(&self) -> Lsn {
         Lsn(self.files.iter().map(|file| file.descriptor.last_lsn).max().unwrap_or(0))
     }
@@ -63,7 +75,8 @@ impl Run {
     /// Returns false if no key has this first column, whose hash is `hash`.
     #[inline]
     fn may_have_column(&self, column: &[u8], hash: u64) -> Result<bool> {
-        self.files.get(find_file(&self.files, column)).map_or(Ok(false), |file| file.may_have(column, hash))
+        let file = self.files.get(find_file(&self.files, column));
+        file.map_or(Ok(false), |file| file.resolve(column)?.may_have(column, hash))
     }
 
     /// Concurrent reads may lose an update, which is cheaper than an atomic addition.
@@ -115,6 +128,10 @@ impl Tree {
         self.runs.iter().flat_map(|run| &run.files).all(|file| file.is_local())
     }
 
+    pub fn expand_page(&mut self, page: &Arc<File>, members: &[Arc<File>]) {
+        self.runs.iter_mut().for_each(|run| Run::replace_files(run, std::slice::from_ref(page), members));
+    }
+
     /// Returns the value that a read at `lsn` sees.
     #[inline]
     pub fn get(&self, key: &[u8], lsn: Lsn) -> Result<Option<Found>> {
@@ -124,7 +141,7 @@ impl Tree {
             if compare(key, &file.descriptor.first_key).is_lt() {
                 continue;
             }
-            if let Some((block, at)) = file.find(key, lsn, hash, at + 1 == self.runs.len())? {
+            if let Some((block, at)) = file.resolve(key)?.find(key, lsn, hash, at + 1 == self.runs.len())? {
                 return Ok(block.get_value(at).is_some().then_some(Found(block, at)));
             }
             if at + 1 < self.runs.len() {
@@ -191,12 +208,10 @@ impl Tree {
         let mut ends = Vec::new();
         for run in &self.runs {
             let mut left_bytes = size_bytes;
-            for file in &run.files[find_file(&run.files, start)..] {
-                if let Some(end) = file.find_key_after(start, &mut left_bytes)? {
-                    ends.push(end);
-                    break;
-                }
-            }
+            visit_files(&run.files, start, |file| {
+                let end = file.find_key_after(start, &mut left_bytes)?;
+                Ok(end.map(|end| ends.push(end)).is_none())
+            })?;
         }
         Ok(ends.into_iter().min())
     }
@@ -204,8 +219,10 @@ impl Tree {
     /// Reads the filters for a range of keys into the cache, which a walk doesn't.
     pub fn prefetch_filters(&self, range: &Range<&[u8]>) -> Result<()> {
         self.runs.iter().try_for_each(|run| {
-            let rest = run.files[find_file(&run.files, range.start)..].iter();
-            rest.take_while(|it| &it.descriptor.first_key[..] < range.end).try_for_each(|it| it.prefetch_filters(range))
+            visit_files(&run.files, range.start, |file| {
+                let is_inside = &file.descriptor.first_key[..] < range.end;
+                if is_inside { file.prefetch_filters(range).map(|()| true) } else { Ok(false) }
+            })
         })
     }
 

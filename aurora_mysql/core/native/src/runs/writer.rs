@@ -10,7 +10,7 @@ use super::cache::Cached;
 use super::cipher::{Key, compress, generate_salt};
 use super::extents::{EXTENT_BYTES, Extents};
 use super::file::{
-    Descriptor, FILE_VERSION, File, FilterKind, KEY_PURPOSE, MAX_BLOCK_BYTES, MAX_PINNED_BYTES, POINTER_BYTES, Pointer,
+    Descriptor, File, FilterKind, KEY_PURPOSE, MAX_BLOCK_BYTES, MAX_PINNED_BYTES, POINTER_BYTES, Pointer,
 };
 use super::local_file::LocalFile;
 use super::sums::{NewestSums, hash_entry};
@@ -52,18 +52,24 @@ pub struct RunWriter {
     pub newest: NewestSums,
     /// See `File::open`.
     is_private: bool,
+    /// Replaces the store's size for files.
+    max_file_bytes: Option<u64>,
 }
 
 impl RunWriter {
     pub fn new(local: Arc<LocalFile>, options: Options) -> Self {
         let (files, lsn, newest) = Default::default();
-        Self { local, options, files, ended_bytes: 0, open: None, lsn, newest, is_private: false }
+        Self { local, options, files, ended_bytes: 0, open: None, lsn, newest, is_private: false, max_file_bytes: None }
     }
 
     /// Returns a writer for the files of a manifest.
     pub fn for_manifest(local: Arc<LocalFile>) -> Self {
         let options = Options { filter_kind: FilterKind::WholeKey, has_lsns: false, is_base: false };
         Self { is_private: true, ..Self::new(local, options) }
+    }
+
+    pub fn for_page(local: Arc<LocalFile>) -> Self {
+        Self { max_file_bytes: Some(u64::MAX), ..Self::for_manifest(local) }
     }
 
     /// Adds an entry. A block also goes to the cache if at least half of its entries are `is_hot`.
@@ -99,7 +105,7 @@ impl RunWriter {
         }
         let open = match &mut self.open {
             Some(open) => open,
-            None => self.open.insert(FileWriter::new(&self.local, self.options, key)?),
+            None => self.open.insert(FileWriter::new(&self.local, self.options, key, self.max_file_bytes)?),
         };
         open.descriptor.sum += hash;
         open.push(key, lsn, value, is_hot)
@@ -118,6 +124,10 @@ impl RunWriter {
     /// Returns the plain size of what was written since `take_files`.
     pub fn measure_untaken_bytes(&self) -> u64 {
         self.ended_bytes + self.open.as_ref().map_or(0, |open| open.descriptor.plain_bytes)
+    }
+
+    pub fn count_untaken_files(&self) -> usize {
+        self.files.len()
     }
 
     /// Ends the open file, and returns the files since the last call.
@@ -150,20 +160,20 @@ struct FileWriter {
 }
 
 impl FileWriter {
-    fn new(local: &Arc<LocalFile>, options: Options, first_key: &[u8]) -> Result<Self> {
+    fn new(local: &Arc<LocalFile>, options: Options, first_key: &[u8], max_bytes: Option<u64>) -> Result<Self> {
         let (salt, first_key, has_lsns) = (generate_salt()?, first_key.to_vec(), options.has_lsns);
-        let descriptor = Descriptor { version: FILE_VERSION, salt, first_key, has_lsns, ..Descriptor::default() };
+        let descriptor = Descriptor { salt, first_key, has_lsns, ..Descriptor::default() };
         let output = Output {
             key: local.secret.derive(KEY_PURPOSE, &salt),
             extents: Extents::new(local.clone()),
-            number: local.assign_file_number(),
+            number: local.assign_file_numbers(1),
             level: if options.is_base { COMPACT_LEVEL } else { FAST_LEVEL },
             blocks: 0,
             plain: Vec::new(),
             unwritten: Vec::new(),
         };
         let (data, index, root, hot_entries, hashes, last_key) = Default::default();
-        let max_bytes = local.choose_file_bytes();
+        let max_bytes = max_bytes.unwrap_or_else(|| local.choose_file_bytes());
         Ok(Self { descriptor, options, output, data, index, root, hot_entries, max_bytes, hashes, last_key })
     }
 

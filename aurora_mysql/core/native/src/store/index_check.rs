@@ -4,12 +4,14 @@
 
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Table;
 use super::long_rows::{PIECES, complete};
 use super::record::Record;
 use super::row_sums::RowSums;
+use super::save::{decode, encode};
 use super::trees::Trees;
 use crate::base::error::Result;
 use crate::runs::NEWEST;
@@ -23,6 +25,11 @@ const STEP_BYTES: usize = if cfg!(test) { 16 << 10 } else { 2 << 20 };
 pub struct IndexCheck {
     table: Arc<Table>,
     trees: Trees,
+    progress: Progress,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Progress {
     /// The indexes that are still to be read, with the primary key last.
     unread: Vec<usize>,
     position: Vec<u8>,
@@ -37,28 +44,43 @@ impl IndexCheck {
     pub fn new(table: Arc<Table>) -> Self {
         // A filler adds its run before it marks the index as built, so this precedes the trees.
         let mut unread: Vec<_> = (1..table.schema().indexes.len()).filter(|&number| table.is_built(number)).collect();
-        let trees = Trees::clone(&table.data.trees.get());
+        let trees = table.data.trees.copy();
         // The trees of a replaced definition may have records of a later shape.
         let row_sums = table.is_current().then(RowSums::default);
         unread.retain(|_| row_sums.is_some());
         let sums = unread.iter().map(|&number| (number, 0)).collect();
         unread.extend(row_sums.is_some().then_some(0));
-        Self { table, trees, unread, position: Vec::new(), sums, row_sums }
+        Self { table, trees, progress: Progress { unread, position: Vec::new(), sums, row_sums } }
+    }
+
+    /// Returns what a check of the same rows can continue with. It has a key of the table.
+    pub fn save(&self) -> Vec<u8> {
+        encode(&self.progress)
+    }
+
+    /// Continues a saved check, unless it has covered other indexes.
+    pub fn resume(&mut self, saved: &[u8]) -> Result<()> {
+        let saved: Progress = decode(saved)?;
+        if saved.sums.iter().map(|it| it.0).eq(self.progress.sums.iter().map(|it| it.0)) {
+            self.progress = saved;
+        }
+        Ok(())
     }
 
     /// Reads on. At the end, this returns the numbers of the indexes that differ, with 0 for the rows themselves.
     pub fn step(&mut self) -> Result<Option<Vec<usize>>> {
-        let Some(&number) = self.unread.last() else {
+        let progress = &mut self.progress;
+        let Some(&number) = progress.unread.last() else {
             let differs = |sums: &&RowSums| !sums.agrees_with(&self.trees.row_sums, &self.table.definition);
-            let indexes = self.sums.iter().filter(|(_, sum)| *sum != 0).map(|(number, _)| *number);
-            return Ok(Some(self.row_sums.iter().filter(differs).map(|_| 0).chain(indexes).collect()));
+            let indexes = progress.sums.iter().filter(|(_, sum)| *sum != 0).map(|(number, _)| *number);
+            return Ok(Some(progress.row_sums.iter().filter(differs).map(|_| 0).chain(indexes).collect()));
         };
-        let (definition, start) = (&self.table.definition, std::mem::take(&mut self.position));
+        let (definition, start) = (&self.table.definition, std::mem::take(&mut progress.position));
         let walk = Walk { range: &start..EVERYTHING.end, backwards: false, lsn: NEWEST, access: Access::Bypass };
         let (mut read_bytes, mut buffers, mut whole) = (0, Default::default(), Vec::new());
         let visit = |key: &[u8], value: Option<&[u8]>| {
             if read_bytes >= STEP_BYTES {
-                self.position = key.to_vec();
+                progress.position = key.to_vec();
                 return Ok(false);
             }
             read_bytes += key.len() + value.map_or(0, <[u8]>::len);
@@ -69,14 +91,14 @@ impl IndexCheck {
                         record if record.is_abridged() => complete(pieces, key, record, NEWEST, &mut whole)?,
                         record => record,
                     };
-                    let sums = self.row_sums.get_or_insert_default();
+                    let sums = progress.row_sums.get_or_insert_default();
                     sums.replace(definition, key, [Record::TOMBSTONE, record], &mut buffers);
                     read_bytes += record.measure_long_row();
                     Some(record.0)
                 }
                 _ => value,
             };
-            for (index, sum) in &mut self.sums {
+            for (index, sum) in &mut progress.sums {
                 match value {
                     Some(record) if number == 0 => {
                         for index_key in definition.read_index_keys(Record(record), *index).unwrap_or_default().iter() {
@@ -92,7 +114,7 @@ impl IndexCheck {
         };
         let tree = self.trees.get(definition.get_index_id(number));
         if run_with(Waits::ForOneFetch, || tree.walk(&walk, visit)).0? {
-            self.unread.pop();
+            progress.unread.pop();
         }
         Ok(None)
     }

@@ -39,7 +39,7 @@ struct Limits {
 pub struct RunningMerge {
     table: Arc<TableData>,
     index: IndexId,
-    merge: Merge,
+    pub(super) merge: Merge,
 }
 
 impl Store {
@@ -72,6 +72,12 @@ impl Store {
             });
         }
         count.max(self.merges.try_lock().map_or(0, |running| running.len()))
+    }
+
+    /// Returns the largest number of runs in one tree.
+    pub fn count_most_runs(&self) -> usize {
+        let count = |table: &Arc<Table>| table.data.trees.get().by_id.values().map(|tree| tree.runs.len()).max();
+        self.list_unmerged_tables().iter().filter_map(count).max().unwrap_or(0)
     }
 
     /// Runs the due merges for about one step. Returns false if none can run now.

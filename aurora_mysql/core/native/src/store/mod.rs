@@ -20,6 +20,7 @@ mod memtable;
 mod merge;
 #[cfg(test)]
 mod model_test;
+pub mod paging;
 #[cfg(test)]
 mod proof_test;
 pub mod reader;
@@ -144,7 +145,7 @@ impl Store {
         let fork = Table::new(self.next_table_id.fetch_add(1, SeqCst), definition, false);
         // A flush publishes its runs before it trims the memtable, so the trees must be taken last.
         let recent = table.list_recent(NEWEST, NEWEST);
-        let trees = Trees::clone(&table.data.trees.get());
+        let trees = table.data.trees.copy();
         if !table.is_current() {
             return Err(Error::Unstorable("its rows have left the store"));
         }

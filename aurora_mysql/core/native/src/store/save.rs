@@ -14,6 +14,7 @@ use super::definition::{Definition, History, IndexId, Origin};
 use super::long_rows::{get_row_key, split_into_pieces};
 use super::record::{Bytes, Schema};
 use super::row_sums::RowSums;
+use super::share::describe_shared;
 use super::trees::Trees;
 use super::{Store, Table};
 use crate::base::error::{Error, Result};
@@ -238,7 +239,7 @@ impl Store {
         Ok(OpenedManifest { volume, position, tables, cached, files: kept })
     }
 
-    /// Writes the manifest of an export again, with the files that `replace` returns. Returns the new manifest's files.
+    /// Writes the manifest of an export again, without pages and with the files that `replace` returns. Returns its files.
     pub(super) fn replace_files(
         &self,
         root: StoredFiles,
@@ -249,8 +250,12 @@ impl Store {
         let found = Tree { runs: vec![run], filter_kind: FilterKind::WholeKey }.get(&[], NEWEST)?;
         let mut manifest: Manifest = decode(found.as_ref().map_or(&[], |found| found.get_value()))?;
         let runs = manifest.tables.iter_mut().flat_map(|table| &mut table.runs);
-        for file in runs.flat_map(|(_, _, files)| files).chain(&mut manifest.recent) {
-            file.descriptor = replace(file.descriptor.clone())?;
+        for files in runs.map(|(_, _, files)| files).chain([&mut manifest.recent]) {
+            for listed in std::mem::take(files) {
+                for descriptor in open(listed)?.list_members()? {
+                    files.push(describe_shared(replace(descriptor)?));
+                }
+            }
         }
         let mut writer = RunWriter::for_manifest(self.file.clone());
         writer.push(&[], OLDEST, Some(&encode(&manifest)), false)?;

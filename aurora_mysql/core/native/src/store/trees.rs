@@ -51,13 +51,17 @@ impl CurrentTrees {
         self.current.read().unwrap().clone()
     }
 
+    pub fn copy(&self) -> Trees {
+        Trees::clone(&self.get())
+    }
+
     pub fn copy_tree(&self, id: IndexId) -> Tree {
         self.get().get(id).clone()
     }
 
     pub fn change(&self, change: impl FnOnce(&mut Trees)) {
         let mut earlier = self.earlier.lock().unwrap();
-        let mut trees = Trees::clone(&self.get());
+        let mut trees = self.copy();
         change(&mut trees);
         let replaced = std::mem::replace(&mut *self.current.write().unwrap(), Arc::new(trees));
         earlier.retain(|trees| trees.strong_count() > 0);
