@@ -16,6 +16,7 @@ from aurora_mysql.engine.rowstore.shared_files import SharedFiles
 from aurora_mysql.errors import CheckpointBlockedError, DamagedFileError, StorageError
 from aurora_mysql.storage.cache.upload import upload_checkpoint
 from aurora_mysql.storage.checkpoints.missing_chunks import can_list_at_once
+from aurora_mysql.storage.checkpoints.proof_record import ProofProgress
 from aurora_mysql.storage.checkpoints.retention import is_mostly_new, is_proof_due, list_changed_chunks
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.checkpoints.sweep import Sweeper
@@ -218,6 +219,8 @@ class Checkpointer:
                 except DamagedFileError as error:
                     self._is_suspect, self._failures = True, _MAX_FAILURES
                     count = await asyncio.to_thread(store.withdraw_unproved)
+                    if newest.is_large:
+                        await asyncio.to_thread(store.proofs.write, ProofProgress())
                     log.error("%s; the %d checkpoints since the last proved one are withdrawn", error, count)
                     return
                 await asyncio.to_thread(store.record_proof, newest)
@@ -236,6 +239,8 @@ class Checkpointer:
         is_unfinished = store.proofs.find_unfinished(store.summarize()) is not None
         if newest is None or not (is_needed or is_unfinished or is_proof_due(newest, proved, now_us, window_us)):
             return None
+        if is_unfinished:
+            store.proofs.count_attempt()
 
         def choose(kept: Sequence[Checkpoint]) -> Checkpoint:
             return store.proofs.find_unfinished(store.select_complete(kept)) or (kept[0] if kept else newest)

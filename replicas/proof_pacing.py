@@ -10,7 +10,7 @@ from dataclasses import replace
 from aurora_mysql import __version__
 from aurora_mysql.core._native import IndexCheck
 from aurora_mysql.errors import StorageError
-from aurora_mysql.storage.checkpoints.proof_record import ProofProgress, ProofRecord
+from aurora_mysql.storage.checkpoints.proof_record import ProofProgress, ProofRecord, identify_runs
 from aurora_mysql.storage.chunks.manifest import Checkpoint
 
 _SAVE_INTERVAL_S = 30.0
@@ -26,7 +26,8 @@ class ProofPacer:
         earlier = record.read()
         self._resumed = record.unseal(earlier) if earlier.is_of(checkpoint) and earlier.release == __version__ else None
         if self._resumed is None:
-            earlier = ProofProgress(checkpoint.lsn, checkpoint.time_us, release=__version__)
+            attempts = earlier.attempts if earlier.is_of(checkpoint) else 0
+            earlier = ProofProgress(checkpoint.lsn, identify_runs(checkpoint), release=__version__, attempts=attempts)
         self._progress = replace(earlier, owner=secrets.token_hex(8))
         record.write(self._progress)
         self._saved_s = self._step_began_s = time.monotonic()
@@ -48,6 +49,6 @@ class ProofPacer:
         if now_s - self._saved_s >= _SAVE_INTERVAL_S:
             if self._record.read().owner not in ("", progress.owner):
                 raise StorageError("another instance has taken the proof over")
-            self._progress = self._record.seal(replace(self._progress, table_id=table_id), check.save())
+            self._progress = self._record.seal(replace(self._progress, table_id=table_id, attempts=0), check.save())
             self._record.write(self._progress)
             self._saved_s, self._resumed = now_s, None

@@ -20,8 +20,9 @@ from aurora_mysql.redo.archive import archive
 from aurora_mysql.redo.header import find_first_lsn
 from aurora_mysql.storage.checkpoints.missing_chunks import can_list_at_once
 from aurora_mysql.storage.checkpoints.store import Checkpoint
-from aurora_mysql.storage.chunks.codec import CHUNK_BYTES
+from aurora_mysql.storage.chunks.codec import CHUNK_BYTES, name_part
 from aurora_mysql.storage.chunks.shared_runs import SharedRuns
+from aurora_mysql.storage.chunks.store import to_object_key
 from aurora_mysql.storage.quorum.layout import Record
 from aurora_mysql.util.formats import Format
 from aurora_mysql.util.lsn import ZERO_LSN, Lsn
@@ -144,17 +145,19 @@ class RunCheckpoints:
         self, export: Export, runs: SharedRuns, base: Checkpoint | None, *, has_loss: bool, is_set_aside: bool
     ) -> None:
         # A clone's checkpoints leave the unchanged files in its origin, which ends only once they are all copied.
-        has_origin = self._store.origin.find_store() is not None
-        if base is not None and (has_origin or (not has_loss and self._store.select_complete([base]))):
+        origin = self._store.origin.find_store()
+        if base is not None and not has_loss and self._store.select_complete([base]):
             doubtful = runs.select_new_files(base.runs)
         else:
             self._shared.restore_indexes(export.files)
-            if base is None or can_list_at_once([base]):
+            if base is None or (origin is None and can_list_at_once([base])):
                 doubtful = set(runs.iter_files())
             else:  # only this instance's disk could replace a lost part, and the sweep copies parts between the zones
-                doubtful = runs.select_new_files(base.runs) | {name_file(one) for one in export.files if one.is_local}
+                local = (one for one in export.files if one.is_local)
+                own = (one for one in local if origin is None or not origin.has(to_object_key(name_part(one.name, 0))))
+                doubtful = runs.select_new_files(base.runs).union(map(name_file, own))
         # These states may lack all their parts, which could be more than the disk holds.
-        needs_room = not self.is_required or is_set_aside or has_origin
+        needs_room = not self.is_required or is_set_aside or origin is not None
         shortage = self._shared.describe_shortage(export.files, doubtful) if needs_room else ""
         self.shortage = shortage if self.is_required else ""
         if shortage:

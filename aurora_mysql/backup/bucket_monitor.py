@@ -3,16 +3,14 @@
 Requests cost money, so a check lists names and downloads nothing that the zones' record of the bucket has. A check of
 an idle cluster makes four requests. The chunks are listed only for an hour after a change, and all redo once a day.
 The chunks of a large database are listed less often the more there are, and at least once a day. Beyond 50 GB,
-that listing runs between the checks, which then ask again for each chunk that it has missed.
+that listing runs between the checks (paced_listing.py).
 """
 
 from __future__ import annotations
 
 import dataclasses
-import itertools
 import logging
 import math
-import sys
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping
@@ -28,12 +26,12 @@ from aurora_mysql.backup.coverage import (
     find_gaps,
     find_losses,
 )
+from aurora_mysql.backup.paced_listing import PacedListing
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.redo.header import find_commit_time
 from aurora_mysql.storage.checkpoints.bucket_record import BucketSummary
-from aurora_mysql.storage.checkpoints.directories import References
 from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS
-from aurora_mysql.storage.checkpoints.missing_chunks import can_list_at_once, find_missing, iter_missing, select_needed
+from aurora_mysql.storage.checkpoints.missing_chunks import can_list_at_once, find_missing
 from aurora_mysql.storage.checkpoints.origin import SNAPSHOT_PREFIX
 from aurora_mysql.storage.checkpoints.redo_archive import RedoRange
 from aurora_mysql.storage.checkpoints.retention import (
@@ -109,10 +107,7 @@ class BucketMonitor:
         self._chunks, self._reuploaded = _ChunkFindings(), frozenset[str]()
         self._contents: object = None
         self._chunks_due_s = -math.inf
-        #: The running listing of a very large database, and the chunks that such listings have missed.
-        self._listing: Iterator[str] | None = None
-        self._suspects: set[str] = set()
-        self._has_listing_failed = False
+        self._listing: PacedListing | None = None
         self._stopped = threading.Event()
 
     def start(self) -> None:
@@ -164,20 +159,11 @@ class BucketMonitor:
             self._stopped.wait(_TICK_S)
 
     def continue_listing(self) -> None:
-        """List the chunks of one tick. After a failure, the next check begins again."""
-        if self._listing is None:
-            return
-        count = round(NAMES_PER_S * _TICK_S)
-        try:
-            names = list(itertools.islice(self._listing, count))
-        except (AuroraError, OSError) as error:
-            log.warning("the bucket's chunks can't be listed: %s", error)
-            names, self._has_listing_failed = [], True
-        if missing := set(filter(None, names)) - self._suspects:
-            self._suspects |= missing
-            self._due_s = min(self._due_s, self._clock() + _RETRY_S)
-        if len(names) < count:
-            self._listing = None
+        """List a very large database's chunks for one tick."""
+        if self._listing is not None:
+            self._listing.advance(round(NAMES_PER_S * _TICK_S))
+            if self._listing.needs_check:
+                self._due_s = min(self._due_s, self._clock() + _RETRY_S)
 
     def check_if_due(self) -> None:
         """Run a check if it is time. A failure appears in :attr:`problems` once it lasts."""
@@ -231,11 +217,12 @@ class BucketMonitor:
             is_active = is_full or began_s < self._active_until_s
             if is_active:
                 self._check_settings()
-            is_due = is_full or self._has_listing_failed or (is_active and began_s >= self._chunks_due_s)
-            if is_due or (is_active and self._chunks.missing) or self._suspects - self._chunks.missing:
+            is_due = is_full or (is_active and began_s >= self._chunks_due_s)
+            if is_due or (is_active and self._chunks.missing) or (self._listing and self._listing.needs_check):
                 self._chunks = self._find_missing_chunks(known, is_due=is_due)
                 states = (state for manifests in known.values() for state in filter(None, manifests.values()))
-                self._chunks_due_s = began_s + compute_listing_interval_s(states)
+                if is_due:
+                    self._chunks_due_s = began_s + compute_listing_interval_s(states)
         summary = self._build_summary(known[CHECKPOINTS], is_full)
         bases = self._list_bases(known[CHECKPOINTS], summary)
         if is_full and self._refill(gaps, min(bases).lsn + 1 if bases else FIRST_LSN):
@@ -306,17 +293,12 @@ class BucketMonitor:
                     store.record.remove(kind, name)
 
     def _find_missing_chunks(self, known: Mapping[str, _Manifests], *, is_due: bool) -> _ChunkFindings:
-        store, chunks = self._store, self._store.chunks
         by_name = {(kind, name, one.lsn): one for kind in known for name, one in known[kind].items() if one is not None}
         if can_list_at_once(states := list(by_name.values())):
-            missing, self._suspects, self._listing = find_missing(states, chunks), set(), None
+            missing, self._listing = find_missing(states, self._store.chunks), None
         else:
-            if is_due and self._listing is None:
-                self._listing = iter_missing(References(lambda: [*store.all(), *store.snapshots()], chunks), chunks)
-            suspects = chunks.find_missing(self._suspects | self._chunks.missing, sys.maxsize)
-            missing = select_needed(suspects, states, chunks)
-            self._suspects = set[str]().union(*missing)
-        self._has_listing_failed = False
+            self._listing = self._listing or PacedListing(self._store)
+            missing = self._listing.check(states, self._chunks.missing, is_due=is_due)
         lacking = {key: names for key, names in zip(by_name, missing, strict=True) if names}
         return _ChunkFindings(
             frozenset(name for names in lacking.values() for name in names),

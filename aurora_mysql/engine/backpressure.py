@@ -14,6 +14,9 @@ from aurora_mysql.engine.throttle import MAX_READER_PRESSURE, compute_merge_pres
 from aurora_mysql.engine.waits import Wait, Waiting, WaitingSession
 from aurora_mysql.redo.record import Commit, TableChange
 
+#: This is shorter than the default lock wait timeout, because the commit keeps its locks meanwhile.
+_MAX_MERGE_DELAY_S = 30.0
+
 
 class Backpressure:
     """Combines the backlogs of DuckDB, the row store and the readers. Large commits hold back only other large ones."""
@@ -47,4 +50,9 @@ class Backpressure:
         with Waiting(session, Wait.THROTTLING):
             if delay_s := self._throttle.get_delay_s(time.monotonic()):
                 await asyncio.sleep(delay_s)
-            await self.wait_for_capacity(for_large=is_large(Commit(changes=changes)))
+            for_large = is_large(Commit(changes=changes))
+            # The throttle delays only briefly for one commit, so a load would outrun the merges.
+            if for_large and (row_s := compute_row_s(compute_merge_pressure(self._row_store.file.most_runs))):
+                rows = sum(len(change.upserts) + len(change.deletes) for change in changes)
+                await asyncio.sleep(min(rows * row_s, _MAX_MERGE_DELAY_S))
+            await self.wait_for_capacity(for_large=for_large)

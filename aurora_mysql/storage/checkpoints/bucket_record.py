@@ -7,7 +7,7 @@ is unused until the writer's first check (backup/bucket_monitor.py) has stored a
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import asdict, dataclass
 from typing import Any
 
@@ -21,6 +21,7 @@ from aurora_mysql.util.lsn import Lsn
 
 _DIRECTORY = "location"
 _SUMMARY_KEY, _SCRUB_KEY = f"{_DIRECTORY}/summary.json", f"{_DIRECTORY}/scrub.json"
+_LISTING_KEY = f"{_DIRECTORY}/listing.json"
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +48,14 @@ class ScrubPosition:
 
     ended_us: int
     after: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class ListingPosition:
+    """The directory with which the listing of a very large database continues, and the chunks that it has missed."""
+
+    prefix: str = ""
+    missing: Collection[str] = ()
 
 
 class BucketRecord:
@@ -78,6 +87,14 @@ class BucketRecord:
     def write_scrub_position(self, position: ScrubPosition) -> None:
         """Store the position. Raises StorageError."""
         self._zones.write(_SCRUB_KEY, asdict(position))
+
+    def read_listing_position(self) -> ListingPosition:
+        """Raise StorageError if too few zones can be read."""
+        return ListingPosition(**self._zones.read(_LISTING_KEY, ListingPosition, require_quorum=True) or {})
+
+    def write_listing_position(self, position: ListingPosition) -> None:
+        """Store the position. Raises StorageError."""
+        self._zones.write(_LISTING_KEY, {"prefix": position.prefix, "missing": sorted(position.missing)})
 
     def count_copies(self, kind: str) -> tuple[Counter[str], int]:
         """Return how many zones have each manifest, and how many have answered. Raises StorageError if too few do."""

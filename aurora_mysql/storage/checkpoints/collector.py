@@ -104,6 +104,8 @@ class Collector:
         self._loss_marker, self._list_pins = loss_marker, list_pins
         self._lock, self._candidates, self._index_chunks = threading.Lock(), _Candidates(), set[str]()
         self._search = _Search()
+        #: Nothing reports the end of a pin, so what only a pin retains joins each search. It makes none due.
+        self._pinned: tuple[list[str], list[str]] = [], []
         #: The last collection has met a large state.
         self.is_large = False
 
@@ -163,12 +165,13 @@ class Collector:
                 for names in self._read_parts(self._index_chunks, retained):
                     referenced.update(names)
                 self._take_candidates()
-                self._search = _Search()
+                self._search, self._pinned = _Search(), ([], [])
                 return self._chunks.keep_only(referenced, check)
             # Much garbage doesn't wait for further checkpoints, which an idle cluster doesn't take.
             is_urgent = not may_defer or self.is_due(min(len(self._index_chunks), _MAX_CANDIDATES))
             if is_urgent or (not self._search.candidates.chunks and self.is_due()):
                 self.add_candidates(self._search.candidates.keys, self._search.candidates.files)
+                self.add_candidates(*self._pinned)
                 candidates = self._take_candidates()
                 self._search = _Search(candidates, candidates.list_owners())
             max_reads = _READS_PER_CHECKPOINT + len(self._index_chunks - earlier)
@@ -215,9 +218,7 @@ class Collector:
         garbage = unlisted.difference(get_owner(name) for pin in retained.pins for name in pin.listed_names)
         for names in self._read_parts(self._index_chunks - of_manifests, retained):
             garbage.difference_update(map(get_owner, names))
-        self._search = _Search()
-        # Nothing reports the end of a pin, so what only a pin retains stays a candidate.
-        self.add_candidates(*search.candidates.select(unlisted - garbage))
+        self._search, self._pinned = _Search(), search.candidates.select(unlisted - garbage)
         keys, files = search.candidates.select(garbage)
         removed = self._chunks.remove_objects(keys, check)
         for some in itertools.batched(files, _FILES_PER_REMOVAL, strict=False):

@@ -6,7 +6,7 @@ import itertools
 from collections.abc import Iterable, Iterator, Sequence
 
 from aurora_mysql.errors import ChunkUnavailableError, StorageError
-from aurora_mysql.storage.checkpoints.directories import References
+from aurora_mysql.storage.checkpoints.directories import Directory, References
 from aurora_mysql.storage.chunks.chunk_set import count_parts, get_owner, list_parts
 from aurora_mysql.storage.chunks.index import decode_part, get_index
 from aurora_mysql.storage.chunks.manifest import Checkpoint
@@ -14,8 +14,8 @@ from aurora_mysql.storage.chunks.store import ChunkStore
 
 #: A state of up to this many chunks, or about 50 GB, is compared with one listing while a caller waits.
 MAX_LISTED_CHUNKS = 50_000
-#: Of a larger state, a listing reports this many missing chunks for each directory. A quick check asks for the second
-#: number.
+#: Of a larger state, a listing reports a missing chunk of this many files in each directory. A quick check asks for the
+#: second number of chunks.
 _MAX_REPORTED, _MAX_ASKED = 64, 1000
 
 
@@ -29,16 +29,17 @@ def find_missing(states: Sequence[Checkpoint], chunks: ChunkStore) -> list[set[s
         stored = chunks.list_stored()
         names = {name for directory in References(lambda: states, chunks) for name in directory.list_missing(stored)}
     else:
-        names = set(filter(None, iter_missing(References(lambda: states, chunks), chunks)))
+        directories = References(lambda: states, chunks)
+        names = {name for directory in directories for name in iter_missing(directory, chunks) if name}
     return select_needed(names, states, chunks)
 
 
-def iter_missing(references: References, chunks: ChunkStore) -> Iterator[str]:
-    """List the directories, and yield the missing chunks. An empty name after each listed one lets the caller pause."""
-    for directory in references:
-        listing = chunks.begin_listing(directory.path)
-        yield from ("" for _ in listing.iter_keys())
-        yield from itertools.islice(directory.list_missing(listing.select_common()), _MAX_REPORTED)
+def iter_missing(directory: Directory, chunks: ChunkStore) -> Iterator[str]:
+    """List a directory, and yield missing chunks. An empty name after each listed one lets the caller pause."""
+    listing = chunks.begin_listing(directory.path)
+    yield from ("" for _ in listing.iter_keys())
+    by_file = itertools.groupby(directory.list_missing(listing.select_common()), get_owner)
+    yield from itertools.islice((next(parts) for _, parts in by_file), _MAX_REPORTED)
 
 
 def select_needed(names: set[str], states: Sequence[Checkpoint], chunks: ChunkStore) -> list[set[str]]:

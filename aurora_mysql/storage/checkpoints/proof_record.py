@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import hashlib
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass, replace
 
@@ -16,6 +17,7 @@ from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 _KEY, _PURPOSE = "location/proof.json", "proof progress"
 #: In an unencrypted cluster, the cipher only detects damage.
 _PUBLIC_KEY = RootKey("", bytes(32))
+_MAX_ATTEMPTS = 5
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,25 +25,31 @@ class ProofProgress:
     """The field names are stored.
 
     Attributes:
-        lsn, time_us: identify the checkpoint.
+        lsn, runs: identify the checkpoint. One that is withdrawn may be followed by other runs at the same LSN.
         owner: identifies the process. An earlier one stops when it sees another.
         release: only this release can continue the proof.
         table_id: the tables with a lower id are proved.
         check: the core's progress in that table. It has a key of the table, so it is encrypted like the chunks.
         read_bytes, active_s: what the proof has read so far, and how long that took.
+        attempts: how often it has been continued since it last made progress.
     """
 
     lsn: Lsn = ZERO_LSN
-    time_us: int = 0
+    runs: str = ""
     owner: str = ""
     release: str = ""
     table_id: int = 0
     check: str = ""
     read_bytes: int = 0
     active_s: float = 0.0
+    attempts: int = 0
 
     def is_of(self, checkpoint: Checkpoint) -> bool:
-        return (self.lsn, self.time_us) == (checkpoint.lsn, checkpoint.time_us)
+        return (self.lsn, self.runs) == (checkpoint.lsn, identify_runs(checkpoint))
+
+
+def identify_runs(checkpoint: Checkpoint) -> str:
+    return hashlib.sha256(b"" if checkpoint.runs is None else checkpoint.runs.root.encode()).hexdigest()
 
 
 class ProofRecord:
@@ -58,9 +66,15 @@ class ProofRecord:
         self._zones.write(_KEY, asdict(progress))
 
     def find_unfinished(self, checkpoints: Sequence[Checkpoint]) -> Checkpoint | None:
-        """Return the checkpoint whose proof has begun, unless that one or a later one is proved."""
+        """Return the checkpoint whose proof has begun, unless it or a later one is proved, or it keeps failing."""
         progress, proved_lsn = self.read(), max((one.lsn for one in checkpoints if one.proved), default=ZERO_LSN)
-        return next((one for one in checkpoints if progress.is_of(one) and one.lsn > proved_lsn), None)
+        if progress.lsn <= proved_lsn or progress.attempts > _MAX_ATTEMPTS:
+            return None
+        return next(filter(progress.is_of, checkpoints), None)
+
+    def count_attempt(self) -> None:
+        progress = self.read()
+        self.write(replace(progress, attempts=progress.attempts + 1))
 
     def seal(self, progress: ProofProgress, check: bytes) -> ProofProgress:
         sealed = encrypt_bytes(self._root, _PURPOSE, check, _identify(progress))
@@ -75,4 +89,4 @@ class ProofRecord:
 
 
 def _identify(progress: ProofProgress) -> bytes:
-    return f"{progress.lsn} {progress.time_us} {progress.table_id}".encode()
+    return f"{progress.lsn} {progress.runs} {progress.table_id}".encode()

@@ -8,6 +8,7 @@ from contextlib import ExitStack
 
 import pytest
 
+from aurora_mysql.backup import bucket_monitor
 from aurora_mysql.backup.coverage import Base, Gap, Loss, find_gaps, find_losses
 from aurora_mysql.backup.history import backup_status, find_in_bucket
 from aurora_mysql.backup.reclaim import delete_foreign_objects, find_foreign_objects
@@ -15,6 +16,7 @@ from aurora_mysql.backup.survey import list_damage
 from aurora_mysql.cluster.process.health import assess_health, list_archive_problems
 from aurora_mysql.errors import ConfigError, StorageError
 from aurora_mysql.manager.services.backups.buckets import trim_bucket
+from aurora_mysql.storage.checkpoints import missing_chunks
 from aurora_mysql.storage.checkpoints.manifests import SNAPSHOTS
 from aurora_mysql.storage.checkpoints.redo_archive import RedoRange
 from aurora_mysql.storage.checkpoints.store import OTHER_HISTORY
@@ -163,7 +165,7 @@ def test_a_restore_skips_a_checkpoint_that_has_lost_a_chunk(cluster, bucket):
 def test_a_lost_chunk_that_no_restore_from_the_bucket_needs_is_no_problem(url, problems):
     archive = {"url": url, "lag_s": 0, "problems": []}
     copies = [{"id": number, "state": "ok"} for number in range(1, 7)]
-    volume = {"copies": copies, "usage": {"left_bytes": 1}, "chunk_scrub": {"lost": 2}}
+    volume = {"copies": copies, "usage": {"left_bytes": 1, "data_bytes": 0}, "chunk_scrub": {"lost": 2}}
     volume |= {"is_writable": True, "archive": archive}
     instances = [{"id": "instance-1", "role": "writer", "state": "available"}]
     document = {"encryption": {"enabled": False}, "instances": instances, "volume": volume}
@@ -427,3 +429,29 @@ def test_a_deleted_clusters_path_loses_only_what_the_records_named(cluster, buck
     assert trim_bucket(retired | {"cluster_id": cluster.store.cluster_id}, (), cluster.root / "locks")
     assert list_objects(bucket, "snapshots/") == ["snapshots/unknown.json"]
     assert cluster.restore_snapshot("unknown") == cluster.snapshots["unknown"]
+
+
+def test_a_very_large_database_is_listed_between_the_checks(cluster, bucket, monkeypatch):
+    monkeypatch.setattr(missing_chunks, "MAX_LISTED_CHUNKS", 0)
+    monkeypatch.setattr(bucket_monitor, "NAMES_PER_S", 1)
+    write(cluster, 4)
+    cluster.checkpoint()
+    cluster.take_snapshot("kept")
+    del bucket.objects[lost := list_objects(bucket, "chunks/")[-1]]
+    bucket.refuse("PUT", prefix="chunks/")
+    cluster.backup.monitor.request_full_check()
+    cluster.run_for(30)
+    assert cluster.problems == ()
+    for is_failing in (True, False):
+        bucket.refuse(*("PUT", "LIST")[: 1 + is_failing], prefix="chunks/")
+        for _ in range(20):
+            cluster.backup.monitor.continue_listing()
+        cluster.run_for(600)
+        assert any("kept" in problem for problem in cluster.problems) != is_failing
+    cluster.fail_over()
+    cluster.run_for(30)
+    assert any("kept" in problem for problem in cluster.problems)
+    assert cluster.store.record.read_summary().incomplete_lsns
+    bucket.refuse()
+    cluster.run_for(600)
+    assert lost in bucket.objects and cluster.problems == ()

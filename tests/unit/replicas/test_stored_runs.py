@@ -179,7 +179,7 @@ def test_a_verification_needs_no_checkpoint_and_tells_a_full_disk_from_damage(tm
     with_run_world(tmp_path, work)
 
 
-async def prove_in_process(store, checkpoint, directory, _changed):
+async def prove_in_process(store, checkpoint, directory, *_):
     """A subprocess would have the unpatched names."""
     (directory := directory / "opened").mkdir()
     async with open_stored_runs(store, checkpoint, directory, EngineOptions(), bootstrap) as engine:

@@ -8,7 +8,9 @@ import pytest
 
 from aurora_mysql.cluster.commands.status import format_machines, format_size, format_status
 from aurora_mysql.cluster.commands.versions import describe_versions
+from aurora_mysql.cluster.instance.check_passes import ProofState, estimate_passes
 from aurora_mysql.cluster.process.health import assess_health
+from aurora_mysql.storage.chunks.scrubber import ChunkScrubStatus
 
 
 @pytest.mark.parametrize(
@@ -85,7 +87,8 @@ def test_processes_are_grouped_by_machine_and_release() -> None:
 
 def make_volume(missing: int = 0, **overrides: Any) -> dict[str, Any]:
     copies = [{"id": number, "state": "missing" if number <= missing else "ok"} for number in range(1, 7)]
-    return {"copies": copies, "is_writable": True, "usage": {"left_bytes": 1}, "chunk_scrub": {"lost": 0}, **overrides}
+    usage = {"left_bytes": 1, "data_bytes": 0}
+    return {"copies": copies, "is_writable": True, "usage": usage, "chunk_scrub": {"lost": 0}, **overrides}
 
 
 @pytest.mark.parametrize(
@@ -99,7 +102,7 @@ def make_volume(missing: int = 0, **overrides: Any) -> dict[str, Any]:
         ({"volume": make_volume(disk={"is_full": True})}, "unavailable", "the disk is full"),
         ({"volume": make_volume(chunk_scrub={"lost": 2})}, "degraded", "unrecoverable chunks: 2"),
         (
-            {"volume": make_volume(usage={"left_bytes": 0})},
+            {"volume": make_volume(usage={"left_bytes": 0, "data_bytes": 0})},
             "degraded",
             "the volume has reached its size limit (max_bytes)",
         ),
@@ -150,3 +153,34 @@ def test_health_is_degraded_while_writes_depend_on_one_machine(keeps, is_standal
     )
     assert health["state"] == ("degraded" if expected else "ok")
     assert "".join(health["problems"]).startswith(expected)
+
+
+def list_problems(data_bytes=0, free_bytes=1 << 60, machines="aaa", archive=None, passes=None, most_runs=0):
+    places = zip(("az-a", "az-b", "az-c") * 2, machines * 2, strict=True)
+    copies = [{"id": 1, "az": az, "machine": name, "state": "ok", "free_bytes": free_bytes} for az, name in places]
+    volume = {"copies": copies, "is_writable": True, "usage": {"data_bytes": data_bytes, "left_bytes": 1}}
+    volume |= {"chunk_scrub": {"lost": 0}, "archive": archive, "passes": passes}
+    writer = {"id": "instance-1", "role": "writer", "state": "available", "row_store_cache": {"most_runs": most_runs}}
+    return assess_health({"encryption": {"enabled": False}, "instances": [writer], "volume": volume})["problems"]
+
+
+def test_the_health_asks_for_a_bucket_before_a_disk_is_full() -> None:
+    advice = "the database is outgrowing the disk of {}: add a bucket (see `aurora-mysql help bucket move`)"
+    assert list_problems(100 << 30, 250 << 30) == [advice.format("a")]
+    assert list_problems(100 << 30, 150 << 30, "abb") == [advice.format("b")]
+    assert list_problems(100 << 30, 150 << 30, "abc") == list_problems(100 << 20, 1 << 20) == []
+    assert list_problems(100 << 30, 1 << 30, archive={"url": "s3://b/p", "lag_s": 0}) == []
+
+
+def test_the_health_reports_slow_checks_and_merges() -> None:
+    def estimate(data_bytes, scrub=ChunkScrubStatus(), rates=(8 << 20, 64 << 20)):
+        return estimate_passes(data_bytes, 1, scrub, ProofState(), rates)
+
+    assert list_problems(passes=estimate(10 << 40), most_runs=48) == []
+    assert list_problems(passes=estimate(128 << 40), most_runs=60) == [
+        "commits are slowed until the merges have caught up: an index has 60 runs",
+        "a proof of all rows takes 24 days: raise proof_bytes_per_s",
+        "scrubbing all chunks takes 194 days: raise scrub_bytes_per_s",
+    ]
+    assert estimate(1 << 40, ChunkScrubStatus(checked_bytes=1 << 30, active_s=1000))["scrub_s"] == 1024 * 1000
+    assert estimate(1 << 40, rates=(0, 1 << 30)) == {"scrub_s": None, "proof_s": 1024, "proof_percent": None}

@@ -40,7 +40,8 @@ def make_status(*, role="writer", state="available", lag_s=0, missing=None, key=
         {"id": number, "machine": name, "state": "missing" if name == missing else "ok"}
         for number, name in enumerate(MACHINES * 2)
     ]
-    volume = {"copies": copies, "is_writable": True, "usage": {"left_bytes": 1}, "chunk_scrub": {"lost": 0}}
+    usage = {"left_bytes": 1, "data_bytes": 0}
+    volume = {"copies": copies, "is_writable": True, "usage": usage, "chunk_scrub": {"lost": 0}}
     rows = [{"name": name, "state": "ok", "keeps": ["az"], "clock_offset_ms": 0, "region": "main"} for name in MACHINES]
     return {
         "instances": [{"id": "one", "role": role, "state": state}],
