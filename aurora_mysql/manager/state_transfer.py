@@ -59,6 +59,8 @@ def export_state(home: DataDir, export: Path, cluster_key: str) -> list[str]:
     for name, record in list(document[SNAPSHOTS].items()):
         if record.get("is_only_stored"):  # it is part of its cluster's data
             del document[SNAPSHOTS][name]
+        elif "bucket" in record and record["attributes"]["Status"] == "available":
+            notes.append(f"the export lacks the data of the snapshot {name}, which is in {record['bucket']['url']}")
         elif record["attributes"]["Status"] == "available":
             _copy_snapshot(name, record["id"], manager.root, export)
         else:
@@ -99,7 +101,7 @@ def import_state(export: Path, home: DataDir, cluster_key: str, export_key: str)
     home.prepare_run()
     with manager.lock():
         for name, record in document[SNAPSHOTS].items():
-            if not (manager.root / _SNAPSHOTS_DIR / record["id"] / "manifest.json").exists():
+            if "bucket" not in record and not (manager.root / _SNAPSHOTS_DIR / record["id"] / "manifest.json").exists():
                 _copy_snapshot(name, record["id"], export, manager.root)
         notes = _fail_absent_clusters(manager, document)
         replaced = [manager.state_path, manager.root / _KEY_FILE, *([default_key] if has_other_key else [])]

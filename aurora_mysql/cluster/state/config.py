@@ -485,6 +485,9 @@ class ClusterConfig:
     """The addresses for those of the API's clusters that other machines may reach, such as `"10.78.0.0/24"`."""
     cluster_backups: str = MANAGER.add("", is_restored=False)
     """The place where the API's clusters keep their backups, such as `"s3://backups/clusters"`."""
+    snapshot_export_bytes: int = MANAGER.add(50 * _GIB, between=(0, 128 * _TIB))
+    """A larger manual snapshot of a cluster with a bucket stays only in that bucket, and is not exported to the
+    machines."""
     dns_zone: str = MANAGER.add("", normalize=rules.normalize_zone)
     """Gives the endpoints [DNS names](aws/dns.md) under this zone, such as `"db.example.com"`."""
     dns_host: str = MANAGER.add(_LOOPBACK, kind=Kind.HOST)

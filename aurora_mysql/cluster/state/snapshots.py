@@ -7,6 +7,8 @@ operation needs. The functions block, and raise AuroraError or OSError.
 from __future__ import annotations
 
 import dataclasses
+import shutil
+import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -15,6 +17,7 @@ from aurora_mysql.backup.export import export_snapshot, finish_export, open_expo
 from aurora_mysql.backup.history import BackupHistory, RestorePoint
 from aurora_mysql.backup.new_cluster import CreatedCluster, create_from_checkpoint, filling_directory
 from aurora_mysql.backup.times import Target
+from aurora_mysql.cluster.state.bucket_source import BucketSource
 from aurora_mysql.cluster.state.cluster_key import (
     NewClusterKey,
     key_for_new_cluster,
@@ -38,6 +41,7 @@ from aurora_mysql.cluster.state.restored_config import RESTORED_CONFIG
 from aurora_mysql.encryption.keyring import Keyring
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import KeyUnavailableError, StorageError
+from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.storage.checkpoints.references import read_every_snapshot
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.chunks.blob_store import LocalBlobStore
@@ -145,7 +149,33 @@ class StoredSnapshot:
         return read_guards(self.cluster.directory, self.cluster.open_history().key)
 
 
-SourceSnapshot = ExportedSnapshot | StoredSnapshot
+@dataclasses.dataclass(frozen=True, slots=True)
+class BucketSnapshot:
+    """A snapshot in the bucket of a cluster that may no longer exist. The caller keeps it from being deleted.
+
+    Lock files and the keyring go below `work_dir`.
+    """
+
+    backend: ChunkBackend
+    name: str
+    work_dir: Path
+    moved_key: str
+
+    @contextmanager
+    def open(self) -> Iterator[OpenSnapshot]:
+        self.work_dir.mkdir(parents=True, exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=self.work_dir) as directory:
+            source, keyrings = BucketSource(self.backend, Path(directory), self.moved_key), Keyrings([Path(directory)])
+            if (state := source.find_snapshot(self.name)).root:
+                keyrings.write(source.file.find_keyring(state.root))
+            yield OpenSnapshot(state, source.store.chunks, keyrings, self.moved_key, source.store)
+
+    def read_guards(self) -> Guards | None:
+        """Return None, because the API's record of the snapshot has them."""
+        return None
+
+
+SourceSnapshot = ExportedSnapshot | StoredSnapshot | BucketSnapshot
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -238,6 +268,8 @@ def write_export(
 ) -> None:
     """Write a snapshot into the empty directory `path`. With `new_key`, the export is encrypted with a new root key."""
     snapshot = dataclasses.replace(source.state, name=name)
+    if snapshot.runs is not None and (size_bytes := snapshot.runs.size_bytes) > shutil.disk_usage(path).free:
+        raise StorageError(f"an export of {size_bytes} bytes doesn't fit into {path}")
     save_guards(get_exported_path(path), guards)
     if not new_key:
         export_snapshot(source.chunks, snapshot, source.keyrings, path, progress)

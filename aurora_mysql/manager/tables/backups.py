@@ -76,6 +76,8 @@ class SnapshotRecord(TypedDict):
     stored_name: NotRequired[str]
     #: The snapshot has no export, so it doesn't outlive its cluster.
     is_only_stored: NotRequired[bool]
+    #: The snapshot is too large for an export. It is only in this path, which keeps it after its cluster's deletion.
+    bucket: NotRequired[BucketFields]
     #: The command line has taken the snapshot.
     is_adopted: NotRequired[bool]
     #: On several machines, this identifies the export that every machine must have.

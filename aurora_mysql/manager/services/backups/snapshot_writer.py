@@ -9,6 +9,7 @@ from functools import partial
 
 from aurora_mysql.cluster.process.rpc import NoResponseError
 from aurora_mysql.cluster.state.api_snapshots import format_stored_name
+from aurora_mysql.cluster.state.snapshots import OnProgress, SourceCluster
 from aurora_mysql.errors import AuroraError, StorageError
 from aurora_mysql.manager.core.clusters import ClusterRef
 from aurora_mysql.manager.core.context import Manager
@@ -29,15 +30,18 @@ from aurora_mysql.manager.services.backups.sources import (
     CopyThreads,
     get_position,
     open_cluster,
+    open_in_bucket,
     open_snapshot,
     open_stored,
 )
 from aurora_mysql.manager.services.backups.stored_snapshots import StoredSnapshots
 from aurora_mysql.manager.services.rds.events import commit_event, record_event
 from aurora_mysql.manager.services.rds.keys import find_current_key
+from aurora_mysql.manager.services.rds.records import find_by_resource_id
 from aurora_mysql.manager.tables.backups import SnapshotRecord
-from aurora_mysql.manager.tables.clusters import ClusterRecord
-from aurora_mysql.manager.tables.document import Document
+from aurora_mysql.manager.tables.clusters import BucketFields, ClusterRecord
+from aurora_mysql.manager.tables.document import Document, select_fields
+from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.storage.volume.takeover import fence_writers
 
 log = logging.getLogger(__name__)
@@ -119,7 +123,7 @@ async def _write(manager: Manager, name: str, record: SnapshotRecord) -> None:
             await _fence_cluster(manager, source["cluster"])
         cluster = await open_cluster(manager, source["cluster"])
         await threads.run(partial(files.store_snapshot, cluster, get_position(source), record["stored_name"]))
-    if record.get("is_only_stored"):
+    if record.get("is_only_stored") or ("snapshot" not in source and await _keep_in_bucket(manager, record)):
         return
     replicas, path = manager.get_component(SnapshotReplicas), get_snapshots_dir(manager) / record["id"]
     if "snapshot" in source:
@@ -136,6 +140,30 @@ async def _write(manager: Manager, name: str, record: SnapshotRecord) -> None:
             if (current := find_by_id(document, record["id"])) is not None:
                 current["digest"] = digest
     await replicas.wait_for_majority(record | {"digest": digest})
+
+
+async def _keep_in_bucket(manager: Manager, record: SnapshotRecord) -> bool:
+    """Return True if the stored snapshot is in a bucket, and too large for an export. Its record then says so."""
+    if (cluster := find_by_resource_id(manager, record["attributes"]["DbClusterResourceId"])) is None:
+        return False
+    source, name = SourceCluster(cluster.directory, None, ""), record["stored_name"]
+
+    def find_bucket(_: OnProgress) -> ChunkBackend | None:
+        if not (store := source.open_store()).location.is_bucket:
+            return None
+        if (runs := store.snapshot(name).runs) is None or runs.size_bytes <= manager.config.snapshot_export_bytes:
+            return None
+        # The bucket must have the keyring, because the cluster's directory may go.
+        with open_in_bucket(manager, store.location.backend, name).open() as opened:
+            opened.unlock()
+        return store.location.backend
+
+    if (backend := await manager.get_component(CopyThreads).run(find_bucket)) is None:
+        return False
+    async with manager.store.change() as document:
+        if (current := find_by_id(document, record["id"])) is not None:
+            current["bucket"] = select_fields(BucketFields, backend.to_dict())
+    return True
 
 
 async def _fence_cluster(manager: Manager, name: str) -> None:

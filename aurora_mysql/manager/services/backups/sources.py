@@ -17,6 +17,7 @@ from aurora_mysql.cluster.process.rpc import ControlError, NoResponseError
 from aurora_mysql.cluster.process.status_document import VolumeDocument
 from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
 from aurora_mysql.cluster.state.snapshots import (
+    BucketSnapshot,
     ExportedSnapshot,
     OnProgress,
     SourceCluster,
@@ -34,6 +35,7 @@ from aurora_mysql.manager.services.rds.keys import check_key, resolve_key
 from aurora_mysql.manager.services.rds.records import find_by_resource_id
 from aurora_mysql.manager.tables.backups import Inherited, SnapshotRecord
 from aurora_mysql.manager.tables.clusters import Source
+from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.util.lsn import Lsn
 
 log = logging.getLogger(__name__)
@@ -85,11 +87,13 @@ async def open_cluster(manager: Manager, name: str) -> SourceCluster:
 
 
 async def open_snapshot(manager: Manager, snapshot_id: str) -> SourceSnapshot:
-    """Return a snapshot's export, or else the snapshot in its cluster's chunk store. Raises like `open_cluster`."""
+    """Return a snapshot's export, or else the snapshot in its chunk store. Raises like `open_cluster`."""
     if (record := find_by_id(manager.document, snapshot_id)) is None:
         raise ControlError("the snapshot no longer exists")
     if record.get("is_only_stored"):
         return await open_stored(manager, record)
+    if "bucket" in record:
+        return open_in_bucket(manager, ChunkBackend(**record["bucket"]), record["stored_name"])
     try:
         await manager.get_component(SnapshotReplicas).fetch(record)
     except NoResponseError:  # the machines that had the export may be lost
@@ -98,6 +102,10 @@ async def open_snapshot(manager: Manager, snapshot_id: str) -> SourceSnapshot:
             return await open_stored(manager, record)
         raise
     return ExportedSnapshot(get_snapshots_dir(manager) / snapshot_id, manager.config.encryption_key)
+
+
+def open_in_bucket(manager: Manager, backend: ChunkBackend, name: str) -> BucketSnapshot:
+    return BucketSnapshot(backend, name, manager.directory.home.run / "bucket-snapshots", manager.config.encryption_key)
 
 
 async def open_stored(manager: Manager, snapshot: SnapshotRecord) -> SourceSnapshot:

@@ -110,13 +110,15 @@ class StoredSnapshots:
         known = records.list_of_cluster(manager.document, cluster.resource_id)
         dropped = manager.document[CLUSTERS][cluster.identifier].get("dropped_snapshots", [])
         known_names = {record["stored_name"] for record in known if "stored_name" in record}
+        url = manager.document[CLUSTERS][cluster.identifier].get("bucket", {}).get("url", manager.config.medium.url)
         names, new = await asyncio.get_running_loop().run_in_executor(
             self._threads, _list_stored, source, dropped, known_names
         )
         finished = (record for record in known if "stored_name" in record and "source" not in record)
-        gone = {
-            one["id"] for one in finished if one["attributes"]["Status"] != "failed" and one["stored_name"] not in names
-        }
+        stored = (one for one in finished if one["attributes"]["Status"] != "failed")
+        absent = (one for one in stored if one["stored_name"] not in names)
+        # After a forced recovery, the cluster has another path, and the earlier one keeps its snapshots.
+        gone = {one["id"] for one in absent if "bucket" not in one or one["bucket"]["url"] == url}
         if dropped or new or gone:
             async with manager.store.change() as document:
                 if (current := find_by_resource_id(manager, cluster.resource_id)) is not None:
@@ -154,7 +156,7 @@ def _forget(document: Document, resource_id: str, snapshot_ids: Collection[str])
     for record in records.list_of_cluster(document, resource_id):
         if record["id"] in snapshot_ids:
             record.pop("stored_name", None)
-            if record.get("is_only_stored"):
+            if record.get("is_only_stored") or "bucket" in record:
                 records.remove_record(document, record["attributes"][NAME])
 
 
@@ -191,7 +193,7 @@ def _derive_settings(manager: Manager, cluster: ClusterRef) -> dict[str, Snapsho
             places = settings[record["attributes"][NAME]] = SnapshotPlaces()
             if "stored_name" in record:
                 places["stored_name"] = record["stored_name"]
-            if not record.get("is_only_stored"):
+            if not record.get("is_only_stored") and "bucket" not in record:
                 places["path"] = str(records.get_snapshots_dir(manager) / record["id"])
     return settings or None
 

@@ -14,7 +14,7 @@ from aurora_mysql.backup.parquet.launcher import remove_work_dir, run_export
 from aurora_mysql.backup.times import Position
 from aurora_mysql.cluster.process.rpc import NoResponseError
 from aurora_mysql.cluster.state.cluster_key import unlock_cluster
-from aurora_mysql.cluster.state.snapshots import ExportedSnapshot, SourceCluster, SourceSnapshot
+from aurora_mysql.cluster.state.snapshots import BucketSnapshot, ExportedSnapshot, SourceCluster, SourceSnapshot
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.manager.core.context import Manager
@@ -168,5 +168,7 @@ def _unlock_snapshot(snapshot: SourceSnapshot) -> tuple[Source, RootKey | None]:
         root = opened.unlock()
     if isinstance(snapshot, ExportedSnapshot):
         return Source(str(snapshot.path)), root
+    if isinstance(snapshot, BucketSnapshot):
+        return Source(str(snapshot.work_dir), opened.state.cluster_id, snapshot.backend, snapshot.name), root
     directory, state = snapshot.cluster.directory, snapshot.cluster.directory.load()
     return Source(str(directory.root), state.cluster_id, state.medium, snapshot.name), root
