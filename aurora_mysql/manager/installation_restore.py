@@ -80,7 +80,8 @@ def _describe_snapshots(document: Document, service: ChunkBackend) -> Iterator[s
         attributes = record["attributes"]
         if attributes["SnapshotType"] != "manual" or attributes["Status"] != "available":
             continue
-        if "stored_name" in record and (bucket := buckets.get(attributes["DbClusterResourceId"])) is not None:
+        bucket = record.get("bucket") or buckets.get(attributes["DbClusterResourceId"])
+        if "stored_name" in record and bucket is not None:
             command = format_restore_command(_reach(bucket, service), name, record["stored_name"])
             yield f"warning: the API no longer has the snapshot {name}; `{command}` restores it"
         else:

@@ -127,6 +127,7 @@ def restore_state(content: ManagerContent, home: DataDir, pending: Collection[st
     notes = [
         f"the API's snapshot {name}, which "
         + ("its cluster's bucket may have" if "stored_name" in record else "was not in the bucket")
+        + (f" ({record['bucket']['url']})" if "bucket" in record else "")
         for name, record in document[SNAPSHOTS].items()
         if not record.get("is_only_stored")
     ]

@@ -33,7 +33,7 @@ def test_a_snapshot_without_an_export_outlives_its_cluster(tmp_path, monkeypatch
             query(cluster, "INSERT d.t VALUES (1)")
             wait_for(lambda: directory.load().medium.url, 90, "the move to the bucket")
             wait_for(lambda: any(key.endswith("recovery.json") for key in list_keys()), 60, "the settings")
-            ask_process(directory.root, "instance-1", "checkpoint", 60)
+            ask_process(directory.root, directory.load().members[0].id, "checkpoint", 60)
             rds.create_db_cluster_snapshot(DBClusterIdentifier="shop", DBClusterSnapshotIdentifier="early")
             wait_for(lambda: list_statuses() == {"early": "available"}, 60, "the snapshot")
             query(cluster, "INSERT d.t VALUES (2)")

@@ -112,6 +112,12 @@ class _Finder:
                 self._add_earlier_path(owner, name, url, is_only=is_only, is_encrypted=bool(is_encrypted))
         for resource_id, record in self._tables.get(RETIRED_BUCKETS_TABLE, {}).items():
             self._add_bucket(BucketPlace(resource_id, ChunkBackend(**record["bucket"])))
+        urls = {place.backend.url for place in self._found.buckets}
+        for name, record in self._tables.get(SNAPSHOTS_TABLE, {}).items():
+            # After an import or a recovery, another installation may own that path, so it is not changed.
+            if "bucket" in record and record["bucket"]["url"] not in urls and record["attributes"]["StorageEncrypted"]:
+                text = f"the snapshot {name}, which is only in {record['bucket']['url']}: copy it, and delete it"
+                self._report(self._get_owner(record), text)
         if self._home.find_process(MANAGER) is not None:
             self._add_unfinished()
             self._check_release(self._home, [MANAGER], "", "the manager")

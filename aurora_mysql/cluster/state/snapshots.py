@@ -17,7 +17,6 @@ from aurora_mysql.backup.export import export_snapshot, finish_export, open_expo
 from aurora_mysql.backup.history import BackupHistory, RestorePoint
 from aurora_mysql.backup.new_cluster import CreatedCluster, create_from_checkpoint, filling_directory
 from aurora_mysql.backup.times import Target
-from aurora_mysql.cluster.state.bucket_source import BucketSource
 from aurora_mysql.cluster.state.cluster_key import (
     NewClusterKey,
     key_for_new_cluster,
@@ -37,8 +36,11 @@ from aurora_mysql.cluster.state.guards import (
     save_guards,
     write_guards,
 )
+from aurora_mysql.cluster.state.key_rotation import rotate
+from aurora_mysql.cluster.state.recovery_file import RecoveryFile
 from aurora_mysql.cluster.state.restored_config import RESTORED_CONFIG
 from aurora_mysql.encryption.keyring import Keyring
+from aurora_mysql.encryption.local_key import LocalKey
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import KeyUnavailableError, StorageError
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
@@ -153,22 +155,29 @@ class StoredSnapshot:
 class BucketSnapshot:
     """A snapshot in the bucket of a cluster that may no longer exist. The caller keeps it from being deleted.
 
-    Lock files and the keyring go below `work_dir`.
+    Lock files and the keyring go below `work_dir`. `default_key` is the manager's, which may have moved with it.
     """
 
     backend: ChunkBackend
     name: str
     work_dir: Path
     moved_key: str
+    default_key: Path
 
     @contextmanager
     def open(self) -> Iterator[OpenSnapshot]:
         self.work_dir.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(dir=self.work_dir) as directory:
-            source, keyrings = BucketSource(self.backend, Path(directory), self.moved_key), Keyrings([Path(directory)])
-            if (state := source.find_snapshot(self.name)).root:
-                keyrings.write(source.file.find_keyring(state.root))
-            yield OpenSnapshot(state, source.store.chunks, keyrings, self.moved_key, source.store)
+            store = CheckpointStore(Path(directory, "volume"), "", backend=self.backend)
+            state, keyrings = store.snapshot(self.name), Keyrings([Path(directory)])
+            if state.root:
+                if (file := RecoveryFile.try_read(store.location.bucket)) is None:
+                    raise StorageError(f"{self.backend.url} lacks the keyring of the snapshot")
+                keyrings.write(keyring := file.find_keyring(state.root))
+                key, suffix = LocalKey(self.default_key), f"/{Path(*self.default_key.parts[-2:])}"
+                if keyring.key != key.name and keyring.key.endswith(suffix) and key.path.exists():
+                    rotate(keyrings, state.root, key, also=key.name)
+            yield OpenSnapshot(state, store.chunks, keyrings, self.moved_key, store)
 
     def read_guards(self) -> Guards | None:
         """Return None, because the API's record of the snapshot has them."""

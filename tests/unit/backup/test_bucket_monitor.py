@@ -455,3 +455,19 @@ def test_a_very_large_database_is_listed_between_the_checks(cluster, bucket, mon
     bucket.refuse()
     cluster.run_for(600)
     assert lost in bucket.objects and cluster.problems == ()
+
+
+def test_trimming_keeps_the_snapshot_that_a_restore_adds_meanwhile(cluster, bucket, tmp_path):
+    write(cluster, 4)
+    cluster.checkpoint()
+    cluster.take_snapshot("final")
+
+    def add_snapshot(kind, name):
+        if (kind, name) == ("LIST", "redo"):
+            bucket.objects.setdefault("snapshots/origin-of-new.json", bucket.objects["snapshots/final.json"])
+        return ""
+
+    chunks, bucket.choose_fault = list_objects(bucket, "chunks/"), add_snapshot
+    assert not trim_bucket({"bucket": BACKEND.to_dict()}, (), tmp_path / "locks")
+    assert list_objects(bucket, "snapshots/") == ["snapshots/origin-of-new.json"]
+    assert list_objects(bucket, "chunks/") == chunks

@@ -145,14 +145,16 @@ def trim_bucket(retired: RetiredBucket, kept: Collection[str], lock_dir: Path) -
     awaited = {name for name in names if name in kept or name.startswith(SNAPSHOT_PREFIX)}
     if unknown := names.difference(awaited, retired.get("snapshots", names)):
         log.warning("%s keeps snapshots that the manager has no record of: %s", backend.url, ", ".join(sorted(unknown)))
-    needed = {f"{SNAPSHOTS}/{name}.json" for name in awaited | unknown}
-    listed = [key for prefix in (CHECKPOINTS, ARCHIVE_PREFIX, SNAPSHOTS) for key in bucket.list_names(prefix)]
-    for key in sorted(set(listed) - needed):
+    unneeded = [key for prefix in (CHECKPOINTS, ARCHIVE_PREFIX) for key in bucket.list_names(prefix)]
+    # A restore may add a snapshot at any time, so only those of the first listing can go.
+    unneeded += [f"{SNAPSHOTS}/{name}.json" for name in names - awaited - unknown]
+    for key in sorted(unneeded):
         bucket.remove(key)
     store.collect()
-    for key in () if needed else list(bucket.list_names("")):
+    remaining = store.manifests.list_all(SNAPSHOTS)
+    for key in () if awaited or unknown or remaining else list(bucket.list_names("")):
         bucket.remove(key)
-    return not awaited
+    return not awaited and remaining <= unknown
 
 
 async def _trim_retired(manager: Manager) -> None:
@@ -163,7 +165,8 @@ async def _trim_retired(manager: Manager) -> None:
         revision = manager.store.revision
         for resource_id, entry in list(manager.document[RETIRED_BUCKETS].items()):
             snapshots = records.list_of_cluster(manager.document, resource_id)
-            kept = {snapshot["stored_name"] for snapshot in snapshots if "stored_name" in snapshot}
+            here = (one for one in snapshots if one.get("bucket", entry["bucket"])["url"] == entry["bucket"]["url"])
+            kept = {snapshot["stored_name"] for snapshot in here if "stored_name" in snapshot}
             last_kept, last_s = trimmed.get(resource_id, (None, 0.0))
             if kept == last_kept and loop.time() < last_s:
                 continue

@@ -7,6 +7,7 @@ import logging
 import time
 from functools import partial
 
+from aurora_mysql.backup.coverage import describe_missing_chunks
 from aurora_mysql.cluster.process.rpc import NoResponseError
 from aurora_mysql.cluster.state.api_snapshots import format_stored_name
 from aurora_mysql.cluster.state.snapshots import OnProgress, SourceCluster
@@ -42,6 +43,7 @@ from aurora_mysql.manager.tables.backups import SnapshotRecord
 from aurora_mysql.manager.tables.clusters import BucketFields, ClusterRecord
 from aurora_mysql.manager.tables.document import Document, select_fields
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
+from aurora_mysql.storage.checkpoints.missing_chunks import find_missing
 from aurora_mysql.storage.volume.takeover import fence_writers
 
 log = logging.getLogger(__name__)
@@ -156,6 +158,9 @@ async def _keep_in_bucket(manager: Manager, record: SnapshotRecord) -> bool:
         # The bucket must have the keyring, because the cluster's directory may go.
         with open_in_bucket(manager, store.location.backend, name).open() as opened:
             opened.unlock()
+            # The instances' disks, which are about to go, could still replace a lost chunk.
+            if record["source"].get("is_final") and (missing := find_missing([opened.state], opened.chunks)[0]):
+                raise StorageError(describe_missing_chunks(len(missing)))
         return store.location.backend
 
     if (backend := await manager.get_component(CopyThreads).run(find_bucket)) is None:

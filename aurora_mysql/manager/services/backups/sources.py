@@ -16,6 +16,7 @@ from aurora_mysql.backup.times import Position, format_instant
 from aurora_mysql.cluster.process.rpc import ControlError, NoResponseError
 from aurora_mysql.cluster.process.status_document import VolumeDocument
 from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
+from aurora_mysql.cluster.state.manager_dir import DEFAULT_KEY_FILE
 from aurora_mysql.cluster.state.snapshots import (
     BucketSnapshot,
     ExportedSnapshot,
@@ -105,7 +106,8 @@ async def open_snapshot(manager: Manager, snapshot_id: str) -> SourceSnapshot:
 
 
 def open_in_bucket(manager: Manager, backend: ChunkBackend, name: str) -> BucketSnapshot:
-    return BucketSnapshot(backend, name, manager.directory.home.run / "bucket-snapshots", manager.config.encryption_key)
+    work_dir, default_key = manager.directory.home.run / "bucket-snapshots", manager.directory.root / DEFAULT_KEY_FILE
+    return BucketSnapshot(backend, name, work_dir, manager.config.encryption_key, default_key)
 
 
 async def open_stored(manager: Manager, snapshot: SnapshotRecord) -> SourceSnapshot:

@@ -110,8 +110,7 @@ class StoredSnapshots:
         known = records.list_of_cluster(manager.document, cluster.resource_id)
         dropped = manager.document[CLUSTERS][cluster.identifier].get("dropped_snapshots", [])
         known_names = {record["stored_name"] for record in known if "stored_name" in record}
-        url = manager.document[CLUSTERS][cluster.identifier].get("bucket", {}).get("url", manager.config.medium.url)
-        names, new = await asyncio.get_running_loop().run_in_executor(
+        names, new, url = await asyncio.get_running_loop().run_in_executor(
             self._threads, _list_stored, source, dropped, known_names
         )
         finished = (record for record in known if "stored_name" in record and "source" not in record)
@@ -136,8 +135,8 @@ def _list_local(directory: DataDir) -> set[str]:
 
 def _list_stored(
     source: SourceCluster, dropped: Collection[str], known: Collection[str]
-) -> tuple[set[str], list[Checkpoint]]:
-    """Delete the `dropped` snapshots. Return the names of the others, and those that are not `known`."""
+) -> tuple[set[str], list[Checkpoint], str]:
+    """Delete the `dropped` snapshots. Return the names of the others, those that are not `known`, and the URL."""
     store = source.open_store()
     # The zones' record of a bucket costs no request, and still has a snapshot whose manifest the bucket has lost.
     names = store.record.list_names(SNAPSHOTS)
@@ -148,7 +147,7 @@ def _list_stored(
     names = {name for name in names.difference(dropped) if not name.startswith(SNAPSHOT_PREFIX)}
     unknown = sorted(names.difference(known))[:MAX_ADOPTED]
     new = (store.record.read(SNAPSHOTS, name) or store.manifests.read(SNAPSHOTS, name) for name in unknown)
-    return names, list(filter(None, new))
+    return names, list(filter(None, new)), store.location.backend.url if store.location.is_bucket else ""
 
 
 def _forget(document: Document, resource_id: str, snapshot_ids: Collection[str]) -> None:
