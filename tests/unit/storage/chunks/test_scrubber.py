@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from aurora_mysql.backup import scrub_schedule
 from aurora_mysql.storage.checkpoints.repair import StoreRepair
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from aurora_mysql.storage.chunks.scrubber import ChunkScrubber, ChunkScrubStatus
@@ -123,3 +124,13 @@ def test_zero_rate_disables_the_scrubber(store: CheckpointStore) -> None:
     scrubber.start()
     scrubber.stop()
     assert scrubber.status() == ChunkScrubStatus()
+
+
+def test_a_new_writer_continues_a_long_round_of_the_zones(store: CheckpointStore, monkeypatch) -> None:
+    monkeypatch.setattr(scrub_schedule, "_SAVE_INTERVAL_S", 0)
+    whole, stats = ChunkScrubStats(), ChunkScrubStats()
+    StoreRepair(store).scrub_batch("", CHUNKS, whole)
+    for _ in range(-(-CHUNKS // 7)):
+        schedule = scrub_schedule.ScrubSchedule(store, 1, lambda: None)
+        after = schedule.is_due() and schedule.scrub_batch("", 7, stats)
+    assert (after, stats.checked_bytes, store.record.read_scrub_position().after) == ("", whole.checked_bytes, "")
