@@ -41,7 +41,9 @@ class Progress:
         self._lines += 1
         share = min(self._done / self._total, 1.0) if self._total else 0.0
         count = f"{self._done}{f' of {self._total}' if self._total else ''}{f' {self._unit}' if self._unit else ''}"
-        if self._terminal:
+        if not self._total:
+            self._stream.write(f"\r{self._label}: {count} " if self._terminal else f"{self._label}: {count}\n")
+        elif self._terminal:
             filled = round(_BAR_WIDTH * share)
             self._stream.write(
                 f"\r{self._label} [{'#' * filled}{' ' * (_BAR_WIDTH - filled)}] {100 * share:3.0f}%  {count} "

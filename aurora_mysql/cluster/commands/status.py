@@ -246,6 +246,8 @@ def _format_volume(volume: VolumeDocument) -> list[str]:
     ]
     if (passes := volume.get("passes")) is not None and passes["proof_s"]:
         done = "" if passes["proof_percent"] is None else f" ({passes['proof_percent']}% done)"
-        scrubbing = "disabled" if passes["scrub_s"] is None else format_seconds(passes["scrub_s"])
-        fields.append(("time for a pass", f"proof {format_seconds(passes['proof_s'])}{done}, scrubbing {scrubbing}"))
+        text = f"a proof of all rows takes about {format_seconds(passes['proof_s'])}{done}"
+        if passes["scrub_s"] is not None:
+            text += f", and a round of chunk scrubbing {format_seconds(passes['scrub_s'])}"
+        fields.append(("full checks", text))
     return [_format_field(label, text) for label, text in fields]
