@@ -59,10 +59,11 @@ def read_load(cluster, user=None):
     return summary.total if user is None else summary.total.select(lambda activity: activity.user == user)
 
 
-def wait_for_samples(cluster, user, wait, count):
+def wait_for_samples(cluster, user, wait, count, min_share=0):
     def read():
         load = read_load(cluster, user)
-        return load.sum_by(lambda activity: activity.wait)[wait] >= count and load
+        waits = load.sum_by(lambda activity: activity.wait)
+        return waits[wait] >= max(count, min_share * sum(waits.values())) and load
 
     return wait_for(read, 90, f"{count} samples of {wait}")
 
@@ -99,7 +100,8 @@ def test_an_idle_blocker_is_named_with_its_last_statement(cluster, user, connect
 
 def test_a_missing_index_shows_with_its_plan(cluster, user, connect):
     with incidents.missing_index(connect):
-        load = wait_for_samples(cluster, user, "DuckDB", 2)
+        # The report names a cause only for a statement whose own work is a good part of its load.
+        load = wait_for_samples(cluster, user, "DuckDB", 2, min_share=0.3)
     (digest,) = [key for key, it in load.statements.items() if "`customer` = ?" in it.text]
     report = json.loads(run_command(cluster, "--since", "5m", "--statement", digest[:10], "--json"))
     (statement,) = report["statements"]
