@@ -87,6 +87,7 @@ class HistoryProof:
             instance may have another history. StorageError: the log can't be read now.
         """
         if not self.try_adopt(view.history, lsn):
+            self._check_base(view.history, lsn, time_us)
             if view.history.find_term(lsn) is not None:  # otherwise the cluster has begun with this state
                 self._compare_commit(view, lsn, time_us)
             self.history = view.history
@@ -102,6 +103,15 @@ class HistoryProof:
                 self._saved = history
             except OSError as error:
                 log.warning("%s can't be written: %s", self._path, error)
+
+    def _check_base(self, history: EpochHistory, lsn: Lsn, time_us: int) -> None:
+        """Refuse a state from before a restart of the log. A snapshot has its commits, so its files are not kept."""
+        if (base := history.base) is None:
+            return
+        known = self.history or self._load()
+        is_other_commit = lsn == base.lsn and base.time_us not in (0, time_us)
+        if lsn < base.lsn or is_other_commit or (known is not None and known.base_epoch < base.epoch):
+            raise RedoUnavailableError(f"the region was seeded again at LSN {base.lsn}")
 
     def _compare_commit(self, view: ReadableLog, lsn: Lsn, time_us: int) -> None:
         logged_us = find_commit_time(view.read, lsn)

@@ -18,8 +18,8 @@ from replicas.receiver import Receiver
 log = logging.getLogger(__name__)
 
 
-class _VolumeListener:
-    """Forwards the volume's changes of state to the commit log on the event loop."""
+class VolumeListener:
+    """Forwards the volume's changes of state to the commit log, and to `on_fenced`, on the event loop."""
 
     def __init__(self, on_fenced: Callable[[str], None]) -> None:
         self._loop = asyncio.get_running_loop()
@@ -56,20 +56,20 @@ async def promote(
     options: VolumeOptions,
     disk: Disk = LOCAL_DISK,
     cipher: RedoCipher = PLAIN_REDO,
-    on_fenced: Callable[[str], None],
+    listener: VolumeListener,
     before_writing: Callable[[Volume], Awaitable[None]] | None = None,
+    may_write: Callable[[], bool] = lambda: True,
 ) -> Volume:
     """Open the volume for writing in an epoch of at least `min_epoch` and switch `engine` to it.
 
-    Fencing precedes the final catch-up, so the old writer can't commit anything after it. `on_fenced` is called on the
-    event loop when a later writer takes over. `before_writing` runs during the catch-up, and may raise to abort.
+    Fencing precedes the final catch-up, so the old writer can't commit anything after it. `before_writing` runs during
+    the catch-up, and may raise to abort. Unless `may_write` holds after it, the engine stays a reader.
 
     Raises:
         StorageError: if the volume can't be opened or read. The engine stays a reader of its previous writer.
     """
     followed = receiver.target
     await receiver.stop()
-    listener = _VolumeListener(on_fenced)
     opening = asyncio.ensure_future(
         asyncio.to_thread(
             Volume.open_for_writing,
@@ -89,12 +89,11 @@ async def promote(
         try:
             await receiver.prove_history(volume.history)
             await receiver.catch_up(volume.vdl)
-            await engine.xa.recover()
         finally:
             if waiting is not None:
                 await waiting
-        set_prepared_indexes(engine, [])  # their statement has ended with the previous writer
-        listener.connect(engine.become_writer(volume))
+        if may_write():
+            await start_writing(engine, volume, listener)
     except BaseException:
         # After a failure or cancellation, close the volume, or it would hold its copies and threads forever.
         await asyncio.wait({opening})
@@ -103,3 +102,10 @@ async def promote(
         receiver.follow(*followed)
         raise
     return volume
+
+
+async def start_writing(engine: Engine, volume: Volume, listener: VolumeListener) -> None:
+    """Make an engine that has all records of the open `volume`, and follows no stream, its writer."""
+    await engine.xa.recover()
+    set_prepared_indexes(engine, [])  # their statement has ended with the previous writer
+    listener.connect(engine.become_writer(volume))

@@ -340,6 +340,7 @@ class Receiver:
                 "session_id": self.session_id,
                 "from_lsn": from_lsn,
                 "last_term": history.find_term(from_lsn - 1),
+                "base_epoch": history.base_epoch,
                 "read_port": self.read_port,
             }
             native = RedoReceiver(engine.native.core, self.lag, connection, from_lsn, _IDLE_TIMEOUT_S)

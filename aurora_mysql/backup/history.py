@@ -252,10 +252,10 @@ class BackupHistory:
         """Pin and yield the state that :meth:`place` has found. Raises StorageError."""
         return _VolumeLog(self).open(bounds)
 
-    def at(self, target: Target) -> AbstractContextManager[RestorePoint]:
-        """Pin and yield the state at `target`. Raises like :meth:`place`."""
+    def at(self, target: Target, *, keeps_redo: bool = True) -> AbstractContextManager[RestorePoint]:
+        """Pin and yield the state at `target`. Without `keeps_redo`, only its chunks. Raises like :meth:`place`."""
         source = _VolumeLog(self)
-        return source.open(place(target, source, time.time_ns() // 1000))
+        return source.open(place(target, source, time.time_ns() // 1000), keeps_redo=keeps_redo)
 
 
 class _VolumeLog:
@@ -290,9 +290,10 @@ class _VolumeLog:
         return point.lsn, point.time_us
 
     @contextmanager
-    def open(self, bounds: Bounds) -> Iterator[RestorePoint]:
+    def open(self, bounds: Bounds, *, keeps_redo: bool = True) -> Iterator[RestorePoint]:
         history, store, bounds = self._history, self._store, self._limit(bounds)
-        with store.pin(lambda checkpoints: _choose_base(store, checkpoints, bounds, history.find_earliest)) as base:
+        choose = partial(_choose_base, store, bounds=bounds, find_earliest=history.find_earliest)
+        with store.pin(choose, keeps_redo=keeps_redo) as base:
             read = partial(history.read_redo, history.reader.read, previous_us=base.commit_time_us)
             min_lsn, end_lsn, until_us = bounds
             has_later = end_lsn < self._vdl

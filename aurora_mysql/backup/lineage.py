@@ -30,7 +30,10 @@ _MAX_OWN_SPANS = 4096
 def is_foreign_checkpoint(reader: VolumeReader, checkpoint: Checkpoint) -> bool:
     """Return True if the volume lacks the checkpoint's last commit, or has another. Raises StorageError."""
     if checkpoint.lsn < reader.first_lsn():
-        return False
+        # A secondary region's seed replaces all states that it had before.
+        if (base := reader.open_view().history.base) is None or checkpoint.lsn > base.lsn:
+            return False
+        return checkpoint.lsn < base.lsn or base.time_us not in (0, checkpoint.time_us)
     if time_us := find_commit_time(reader.read, checkpoint.lsn):
         return checkpoint.commit_time_us not in (0, time_us)
     return checkpoint.lsn > reader.recoverable_vdl()

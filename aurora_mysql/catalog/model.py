@@ -398,6 +398,10 @@ class Catalog:
     major_version: str = MYSQL_80.major
     #: Only a cluster's first commit sets this.
     lower_case_table_names: bool = False
+    #: Which region of a global database writes (`LoggedTerm` in network/region_map.py).
+    primary_term: tuple[int | str, ...] = ()
+    #: The LSN at which a region has last taken over without all commits of the previous one, or 0.
+    failover_lsn: int = 0
 
     @cached_property
     def engine_version(self) -> EngineVersion:
@@ -469,6 +473,8 @@ class Catalog:
             fields["major_version"] = delta.major_version
         if delta.lower_case_table_names:
             fields["lower_case_table_names"] = True
+        if delta.primary_term:
+            fields.update(primary_term=delta.primary_term, failover_lsn=delta.failover_lsn or self.failover_lsn)
         after = dataclasses.replace(self, **fields)
         after._inherit_caches(self, delta)
         return after
@@ -528,6 +534,8 @@ class CatalogDelta:
     drafts: Mapping[int, Table | None] = field(default_factory=dict)
     major_version: str | None = None
     lower_case_table_names: bool = False
+    primary_term: tuple[int | str, ...] = ()
+    failover_lsn: int = 0
 
     @classmethod
     def for_new_cluster(cls, engine_version: EngineVersion, *, lower_case_table_names: bool) -> CatalogDelta:

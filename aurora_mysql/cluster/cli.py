@@ -32,6 +32,7 @@ from aurora_mysql.cluster.commands.manager import ManagerCommands
 from aurora_mysql.cluster.commands.manager_state import ManagerStateCommands
 from aurora_mysql.cluster.commands.migrate import MigrateCommands, insert_default_action
 from aurora_mysql.cluster.commands.parquet import ParquetCommand
+from aurora_mysql.cluster.commands.regions import RegionCommands
 from aurora_mysql.cluster.commands.reload import reload_security_groups
 from aurora_mysql.cluster.commands.service import ServiceCommands, separate_client_arguments
 from aurora_mysql.cluster.commands.start import initialise, start
@@ -43,6 +44,7 @@ from aurora_mysql.cluster.commands.subcommands import (
     move_leading_options,
     parse_duration,
 )
+from aurora_mysql.cluster.fleet.region_join import without_other_bucket
 from aurora_mysql.cluster.fleet.token_source import TOKEN_VARIABLE, take_token
 from aurora_mysql.cluster.process.methods import Request
 from aurora_mysql.cluster.process.rpc import ControlClient, ControlError
@@ -57,6 +59,7 @@ from aurora_mysql.cluster.state.postgresql_ports import check_postgresql_change
 from aurora_mysql.cluster.state.process_versions import check_supervisor
 from aurora_mysql.cluster.state.restored_config import RESTORED_CONFIG
 from aurora_mysql.errors import AuroraError, ConfigError, KeyUnavailableError
+from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.util import path_checks
 from aurora_mysql.util.aws_environment import undo_exports
 from aurora_mysql.util.private_files import keep_files_private
@@ -159,6 +162,7 @@ def _build_parser() -> argparse.ArgumentParser:
     engine = command("engine-version", partial(change_engine_version, _call_supervisor), text)
     engine.add_argument("version", type=normalize_engine_version, choices=ENGINE_VERSIONS, help="the new version")
     FleetCommands(_load_config, _call_supervisor).add_to(command)
+    RegionCommands(_load_config, _call_supervisor).add_to(command)
     CopyCommands(_call_supervisor).add_to(command)
     backups = BackupCommands(_load_config, _call_supervisor)
     backups.add_to(command)
@@ -305,7 +309,7 @@ def _restart(options: argparse.Namespace) -> int:
     repeated = _build_parser().parse_args(arguments)
     repeated.show_warnings = False  # the new supervisor prints them
     config = _load_config(repeated)  # an invalid configuration must not take a running cluster down
-    state = directory.load(config)
+    state = directory.load(without_other_bucket(config, NodeDirectory(directory.root).regions))
     check_postgresql_change(config, state)
     # The start needs the key and the bucket, and this shell may lack the credentials that the running cluster has.
     unlock_cluster(directory, state, key=config.encryption_key)

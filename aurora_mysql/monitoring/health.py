@@ -21,6 +21,7 @@ class HealthQuery:
     path: str
     max_lag_ms: float | None = None
     cluster_id: str | None = None
+    generation: int = 1
 
     @classmethod
     def parse(cls, path: str, query: str) -> HealthQuery:
@@ -28,13 +29,16 @@ class HealthQuery:
         params = parse_qs(query, keep_blank_values=True)
         max_lag_ms = float(params.pop("max_lag_ms")[0]) if "max_lag_ms" in params and path == "/reader" else None
         cluster_id = params.pop("cluster_id")[0] if "cluster_id" in params else None
+        generation = int(params.pop("generation")[0]) if "generation" in params else 1
         if params or not (max_lag_ms is None or max_lag_ms >= 0):
-            raise ValueError("the parameters are cluster_id and, for /reader, max_lag_ms, a number")
-        return cls(path, max_lag_ms, cluster_id)
+            raise ValueError("the parameters are cluster_id, generation and, for /reader, max_lag_ms, a number")
+        return cls(path, max_lag_ms, cluster_id, generation)
 
     def matches(self, report: InstanceReport) -> bool:
         """Return whether this instance is what is asked for. A lag that was not measured yet exceeds any limit."""
         if report["state"] != "available" or self.path not in ("/health", "/ready", f"/{report['role']}"):
+            return False
+        if isinstance(generation := report.get("generation", 1), int) and generation < self.generation:
             return False
         return self.max_lag_ms is None or (
             isinstance(lag_ms := report["lag_ms"], int | float) and lag_ms <= self.max_lag_ms
@@ -48,15 +52,17 @@ class HealthCheck:
     Attributes:
         probes: returns a new probe for each instance.
         ask_supervisor: returns whether the supervisor finds the machine ready, or None if it does not answer.
+        find_database_id: returns the id that all regions of a global database share, or None.
     """
 
     cluster_id: str
     probes: Callable[[], Iterable[Probe]]
     ask_supervisor: Callable[[], Awaitable[bool | None]]
+    find_database_id: Callable[[], str | None] = lambda: None
 
     async def passes(self, query: HealthQuery) -> bool:
         """Return True as soon as one instance matches, so that a stalled instance can't delay the answer."""
-        if query.cluster_id not in (None, self.cluster_id):
+        if query.cluster_id not in (None, self.cluster_id) and query.cluster_id != self.find_database_id():
             return False
         if query.path == "/live":
             return await self.ask_supervisor() is not None

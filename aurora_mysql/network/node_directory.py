@@ -26,6 +26,7 @@ from aurora_mysql.errors import ConfigError, VolumeFormatError
 from aurora_mysql.network.addresses import is_ip_address, resolve, resolve_async
 from aurora_mysql.network.announced_addresses import AnnouncedAddresses
 from aurora_mysql.network.pinned_certificates import PinnedCertificates
+from aurora_mysql.network.region_map import RegionMap
 from aurora_mysql.network.roster import Machine, Roster
 from aurora_mysql.util import path_checks
 from aurora_mysql.util.addresses import unmapped_host
@@ -45,6 +46,8 @@ class NodeDirectory:
         self.roster_path = self.directory / "roster.json"
         self.pinned = PinnedCertificates(self.directory)
         self.announced = AnnouncedAddresses(self.directory / "announced.json")
+        self.regions_path = self.directory / "regions.json"
+        self._regions: tuple[tuple[int, int], RegionMap] | None = None
         self._removed_path = self.directory / "removed"
         self._lock = threading.Lock()
         self._cached: tuple[tuple[int, int], str, Roster] | None = None
@@ -122,6 +125,34 @@ class NodeDirectory:
         write_durably(self.roster_path, json.dumps(document, indent=2).encode())
         with self._lock:
             self._cached = (0, 0), name, roster
+
+    @property
+    def regions(self) -> RegionMap | None:
+        """The map of the global database, or None if the cluster has never had another region. Raises ConfigError."""
+        with self._lock:
+            try:
+                status = self.regions_path.stat()
+                if self._regions is None or self._regions[0] != (status.st_ino, status.st_mtime_ns):
+                    regions = RegionMap.from_json(json.loads(self.regions_path.read_bytes()))
+                    self._regions = (status.st_ino, status.st_mtime_ns), regions
+            except (OSError, ValueError, KeyError, TypeError) as error:
+                # Without its map, a secondary would take itself for a cluster that may write.
+                if self._regions is None and not isinstance(error, FileNotFoundError):
+                    raise ConfigError(f"{self.regions_path} can't be read: {error}") from None
+            return None if self._regions is None else self._regions[1]
+
+    def find_database_id(self) -> str | None:
+        """Return the id that all regions of the global database share, or None without one."""
+        return None if (regions := self.regions) is None else regions.database_id
+
+    def save_regions(self, regions: RegionMap) -> None:
+        write_durably(self.regions_path, json.dumps(regions.to_json(), indent=2).encode())
+        with self._lock:
+            self._regions = (0, 0), regions
+
+    def find_machine(self, name: str) -> Machine | None:
+        """Return a machine of the roster, or with a qualified name, of another region."""
+        return self.roster.find(name) or (None if (regions := self.regions) is None else regions.find_machine(name))
 
     def read_file(self, file: str) -> str:
         return (self.directory / file).read_text()

@@ -107,9 +107,9 @@ class Roster:
     """The machines in the order in which they joined.
 
     Attributes:
-        version: (times the volume was recreated in another region, the author's leader term, a counter).
+        version: (times the volume was recreated, the author's leader term, a counter).
         founder: the machine that created the volume; copies that name no machine are there.
-        region: the region that has the volume and the writer.
+        region: the name of the cluster's region.
         kept_by: the owner of each zone, which has or is receiving its copies and chunks.
         moves: the number of changes to `kept_by`.
         invitations: the digests of the join secrets, with their expiry (Unix seconds).
@@ -155,7 +155,7 @@ class Roster:
 
     @property
     def is_recreated(self) -> bool:
-        """True if a forced recovery or the promotion of a region has ever replaced the volume."""
+        """True if a forced recovery, or the conversion of a second region, has ever replaced the volume."""
         return self.version[0] > 0
 
     def zone_owners(self) -> list[Machine]:
@@ -204,17 +204,15 @@ class Roster:
         """Return this roster without a machine that owns no zone, and with a note that it may join again."""
         return replace(self.without([machine.name]), expired=(*self.expired, machine.certificate)[-_MAX_EXPIRED:])
 
-    def switch_region(self, region: str) -> Roster:
-        changed = replace(self, region=region)
-        if not changed.eligible_machines():
-            raise ConfigError(f"there is no machine in region {region}")
-        return changed
+    def recreate(self, machines: Sequence[Machine]) -> Roster:
+        """Return the next generation's roster, which has only `machines`. The first of them creates its volume."""
+        founder = replace(machines[0], leaving=False)
+        kept_by = (founder.name,) * len(ZONES)
+        return Roster((self.version[0] + 1, 0, 0), founder.name, founder.region, (founder, *machines[1:]), kept_by)
 
-    def detach_region(self, founder: Machine) -> Roster:
-        """Return a roster of only the region of `founder`, which recreates the volume."""
-        others = (m for m in self.machines if m.region == founder.region and m.name != founder.name)
-        machines = (replace(founder, leaving=False), *others)
-        return Roster((self.version[0] + 1, 0, 0), founder.name, founder.region, machines, (founder.name,) * len(ZONES))
+    def list_unconverted(self) -> list[Machine]:
+        """Return the machines of other regions, which release 0.6 has kept in one roster (fleet/region_split.py)."""
+        return [machine for machine in self.machines if machine.region != self.region]
 
     def with_invitation(self, digest: str, until_s: float, now_s: float) -> Roster:
         unexpired = tuple(invitation for invitation in self.invitations if invitation[1] > now_s)

@@ -39,7 +39,8 @@ _packer = msgpack.Packer()
 class Hello(TypedDict):
     """The body of a reader's first frame. The keys are sent between processes and must not change.
 
-    `last_term` is the `Term` of the record before `from_lsn`, or None if the log begins later. Release 0.6 omits it.
+    `last_term` is the `Term` of the record before `from_lsn`, or None if the log begins later. `base_epoch` is that
+    of its epoch history. Release 0.6 omits both.
     """
 
     token: str
@@ -48,6 +49,7 @@ class Hello(TypedDict):
     session_id: str
     from_lsn: Lsn
     last_term: NotRequired[Sequence[int] | None]
+    base_epoch: NotRequired[int]
     read_port: NotRequired[int]
 
 

@@ -48,6 +48,8 @@ _HANDSHAKE_S = 5.0
 _CATCH_UP_S = 1800.0
 #: 15 readers and their reconnections.
 _MAX_CONNECTIONS = 64
+#: The sender knows another region's leader by this prefix and the region's name. No instance id has a dot.
+_REGION_PREFIX = "region."
 
 
 @dataclass(slots=True)
@@ -135,7 +137,18 @@ class RedoStreamServer:
     @property
     def followers(self) -> dict[str, Follower]:
         """A copy of the state of each connected reader, by its id."""
-        return {fields["id"]: Follower(**fields) for fields in self.sender.list_followers()}
+        listed = self.sender.list_followers()
+        return {fields["id"]: Follower(**fields) for fields in listed if not fields["id"].startswith(_REGION_PREFIX)}
+
+    @property
+    def region_lsns(self) -> dict[str, Lsn]:
+        """The durable LSN of each connected region, by its name."""
+        listed = (fields for fields in self.sender.list_followers() if fields["id"].startswith(_REGION_PREFIX))
+        return {fields["id"].removeprefix(_REGION_PREFIX): fields["visible_lsn"] for fields in listed}
+
+    def attach_region(self, connection: socket.socket, region: str, from_lsn: Lsn) -> Lsn | None:
+        """Send another region the records from `from_lsn` on, or return the VDL if the ring lacks them."""
+        return self.sender.attach(connection, _REGION_PREFIX + region, "", 0, from_lsn, b"")
 
     def list_needed_lsns(self, *, is_disk_full: bool) -> list[Lsn]:
         """Return the LSN from which each reader may have to read the volume.
@@ -151,7 +164,8 @@ class RedoStreamServer:
         now_s = time.monotonic()
         self._catching_up = {name: entry for name, entry in self._catching_up.items() if now_s < entry[1]}
         for name, visible_lsn in self.sender.take_skipped().items():
-            self._catching_up[name] = visible_lsn + 1, now_s + _CATCH_UP_S
+            if not name.startswith(_REGION_PREFIX):  # a region must not fill this one's disk
+                self._catching_up[name] = visible_lsn + 1, now_s + _CATCH_UP_S
 
     def list_oldest_views(self) -> dict[str, Lsn]:
         """Return the LSN of each instance's oldest snapshot."""
@@ -239,6 +253,8 @@ class RedoStreamServer:
         writer.write(encode_frame(GONE, [vdl, self._history.epoch]))
 
     def _has_same_history(self, hello: Hello) -> bool:
+        if hello.get("base_epoch", 0) != self._history.base_epoch:
+            return False
         if "last_term" not in hello:
             return True
         fields = hello["last_term"]

@@ -53,6 +53,8 @@ class Format(StrEnum):
     SHARED_RUNS = "shared_runs", "0.7.0"
     #: Checkpoints that are runs alone, and DuckDB files that lack tables.
     RUN_CHECKPOINTS = "run_checkpoints", "0.7.0"
+    #: Regions that are clusters of their own, the primary's term in the catalog, and logs that restart at a seed.
+    REGIONS = "regions", "0.7.0"
 
 
 #: The names of the formats that this process can read.

@@ -22,7 +22,7 @@ from aurora_mysql.storage.quorum.epochs import EpochHistory
 from aurora_mysql.storage.quorum.layout import Record, VolumeOptions, default_layout
 from aurora_mysql.storage.volume.reader import VolumeReader
 from aurora_mysql.storage.volume.volume import Volume, create_volume
-from replicas.promotion import promote
+from replicas.promotion import VolumeListener, promote
 from replicas.receiver import Receiver
 
 TOKEN = "t0ken"
@@ -101,7 +101,7 @@ class Node:
             data_dir=str(self.root),
             min_epoch=min_epoch,
             options=VOLUME_OPTIONS,
-            on_fenced=self.fenced.append,
+            listener=VolumeListener(self.fenced.append),
         )
         await self.serve()
 

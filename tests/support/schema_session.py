@@ -45,7 +45,7 @@ class Cluster:
     def replica_host_status(self) -> list[ReplicaStatus]:
         return [ReplicaStatus("instance-1", "MASTER_SESSION_ID", 1.0, 0.0, 1_700_000_000_000_000)]
 
-    def regional_status(self) -> list[Any]:
+    def list_regions(self) -> list[Any]:
         return []
 
     def status_counters(self) -> dict[str, Any]:

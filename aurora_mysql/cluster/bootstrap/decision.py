@@ -39,9 +39,12 @@ class Wait:
 
 
 def decide(
-    peers: Sequence[str], own: str, answers: Answers, earlier: Answers, *, has_data: bool
+    peers: Sequence[str], own: str, answers: Answers, earlier: Answers, *, has_data: bool, region: str = ""
 ) -> Found | Join | Wait:
-    """Return the next step of the peer `own`. `earlier` are the answers to the round of requests before this one."""
+    """Return the next step of the peer `own`. `earlier` are the answers to the round of requests before this one.
+
+    The peers may be in several regions. `region` is the own one, if it is known.
+    """
     states = {address: state for address, state in answers.items() if not isinstance(state, str)}
     members = {address: state for address, state in states.items() if state["phase"] == "member"}
     founders = [address for address, state in states.items() if state["phase"] == "founding"]
@@ -51,7 +54,7 @@ def decide(
     if founders and members and not any(state["has_writer"] for state in members.values()):
         return Wait(_describe_two_clusters(founders[0], list(members)))
     if members:
-        return _choose_member(members, answers)
+        return _choose_member(members, answers, region)
     for address, state in states.items():
         if list(state["peers"]) != list(peers):
             return Wait(
@@ -77,13 +80,17 @@ def _describe_two_clusters(one: str, others: Sequence[str]) -> str:
     )
 
 
-def _choose_member(members: Mapping[str, PeerState], answers: Answers) -> Join | Wait:
-    running = {state["cluster_id"]: address for address, state in members.items() if state["has_writer"]}
+def _choose_member(members: Mapping[str, PeerState], answers: Answers, region: str) -> Join | Wait:
+    # Any region passes the request on to the right one, but the own region admits a machine even without the others.
+    ranked = sorted(members.items(), key=lambda one: (one[1].get("region") == region, not one[1].get("is_secondary")))
+    running = {
+        state.get("database_id", state["cluster_id"]): address for address, state in ranked if state["has_writer"]
+    }
     if len(running) > 1:
         return Wait(f"{' and '.join(running.values())} belong to different clusters: stop one of those clusters")
     if running:
-        ((cluster_id, address),) = running.items()
-        return Join(address, cluster_id)
+        (address,) = running.values()
+        return Join(address, members[address]["cluster_id"])
     unknown = _describe_unknown(answers)
     reason = f"the cluster on {', '.join(members)} has no writer that could admit this machine"
     reason += f"; {unknown}" if unknown else ""
@@ -94,15 +101,12 @@ def _choose_member(members: Mapping[str, PeerState], answers: Answers) -> Join |
 def _advise(members: Mapping[str, PeerState]) -> str:
     """Return what the operator can do if the members never get a writer."""
     survivors = [address for address, state in members.items() if state["zones"]]
-    remote = [address for address, state in members.items() if state["is_in_other_region"]]
     if any(state["zones"] >= ZONE_QUORUM for state in members.values()):
         return ""
     if len(survivors) == 1:
         return f"If the other two zones have lost their data for good, run `{_RECOVER}` on {survivors[0]}"
     if survivors:  # one may have been emptied too, and have joined just before this one lost its data
         return f"If only one machine still has its data, stop the others, and run `{_RECOVER}` on that one"
-    if remote:
-        return f"If the writer's region is lost for good, run `aurora-mysql region promote` on {remote[0]}"
     return (
         "Those machines store no zone. If all zones have lost their data, and you have a backup, move the data"
         " directories of those machines away, and set [chunk_store] restore_from"

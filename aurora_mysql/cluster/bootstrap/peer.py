@@ -17,8 +17,9 @@ from aurora_mysql.cluster.bootstrap.server import WaitingServer
 from aurora_mysql.cluster.bootstrap.unfinished import UnfinishedAttempt
 from aurora_mysql.cluster.fleet import join as joining
 from aurora_mysql.cluster.fleet.forced_recovery import is_recovery_unfinished
-from aurora_mysql.cluster.fleet.join import NodeOptions
+from aurora_mysql.cluster.fleet.join import Admission, NodeOptions
 from aurora_mysql.cluster.fleet.peer_messages import Phase
+from aurora_mysql.cluster.fleet.region_join import without_other_bucket
 from aurora_mysql.cluster.fleet.sidecars import SIDECARS
 from aurora_mysql.cluster.fleet.signed_messages import read_secret
 from aurora_mysql.cluster.state.config import ClusterConfig
@@ -40,10 +41,14 @@ class StoppedError(AuroraError):
 
 @dataclass(frozen=True, slots=True)
 class Founding:
-    """This machine becomes the cluster's first, with the options `own`. If it has no data, it uses `cluster_id`."""
+    """This machine becomes the cluster's first, with the options `own`. If it has no data, it uses `cluster_id`.
+
+    With `admission`, the cluster is a new region of an existing global database.
+    """
 
     own: NodeOptions
     cluster_id: str
+    admission: Admission | None = None
 
 
 class PeerBootstrap:
@@ -65,6 +70,7 @@ class PeerBootstrap:
         self._attempt = UnfinishedAttempt(directory)
         self._reason_file = WaitingReason(directory)
         self._reason = ""
+        self._admission: Admission | None = None
         self._reported_s = -math.inf
 
     async def run(self, own: NodeOptions, *, may_create: bool) -> Founding | None:
@@ -130,15 +136,17 @@ class PeerBootstrap:
         while True:
             client = PeerClient(read_secret(self._config.secret_file), self._config.machine_port)
             answers = await client.fetch_states(others)
-            match decide(self._peers, own.address, answers, earlier, has_data=is_founder):
+            match decide(self._peers, own.address, answers, earlier, has_data=is_founder, region=own.region):
                 case Found():
                     reason = "" if is_founder else await self._describe_obstacle(may_create=may_create)
+                    if not (reason or is_founder) and self._config.primary_peers:
+                        reason = await self._try_found_region(client, own)
                     if not reason:
                         return True
                 case Join() as step:
                     server.set_phase("joining")
                     if not (reason := await self._try_join(client, step, own)):
-                        return False
+                        return self._admission is not None
                     server.set_phase(phase)
                 case Wait(reason):
                     pass
@@ -153,6 +161,8 @@ class PeerBootstrap:
             return "all other peers are empty, but this machine was started to join an existing cluster"
         own_id = self._attempt.read_cluster_id()
         is_restoring = bool(self._config.restore_from)
+        if is_restoring and self._config.primary_peers:
+            return "a secondary gets its data from the primary: remove [chunk_store] restore_from, or primary_peers"
         return await asyncio.to_thread(
             backups.describe_used_bucket, self._config.medium, own_id, is_restoring=is_restoring
         )
@@ -171,8 +181,13 @@ class PeerBootstrap:
             response = await client.join(step.address, request)
         except ConfigError as error:
             return f"{step.address} has not admitted this machine: {error}"
+        if "founding" in response:
+            if state is not None:
+                raise ConfigError(f"{self._directory.root} is of a region that was removed: use an empty directory")
+            self._admission = Admission(response, key)
+            return ""
         if state is not None and response["roster"]["version"][0] != self._node_dir.roster.version[0]:
-            # A promoted region keeps the cluster's id, but reuses the LSNs of commits that these files may have.
+            # A region that release 0.6 has promoted keeps its id, but reuses LSNs that these files may have.
             self._node_dir.mark_removed(has_expired=False)
             self._node_dir.check_member()
         self._attempt.begin()
@@ -181,10 +196,28 @@ class PeerBootstrap:
         self._report(f"joined as {state.machine}")
         return ""
 
+    async def _try_found_region(self, client: PeerClient, own: NodeOptions) -> str:
+        """Ask the machines of `primary_peers` to admit this region. Return an empty string, or why none has."""
+        key, refusals = certificates.new_key(), []
+        request = joining.build_request(self._config, own, key)
+        request |= {"position": self._peers.index(own.address), "is_first": True}
+        for address in parse_peers(self._config.primary_peers):
+            try:
+                state = (await client.fetch_states([address]))[address]
+                if isinstance(state, str) or state.get("region") in (None, own.region):
+                    raise ConfigError(state if isinstance(state, str) else "it is not a member of another region")
+                if (admission := Admission(await client.join(address, request), key)).founds_region:
+                    self._admission = admission
+                    return ""
+                raise ConfigError(f"region {own.region} exists already, with other peers")
+            except ConfigError as error:
+                refusals.append(f"{address}: {error}")
+        return f"no machine of [machines] primary_peers has admitted region {own.region}; {'; '.join(refusals)}"
+
     async def _prepare_founding(self, own: NodeOptions) -> Founding:
         config = self._config
         cluster_id = self._attempt.begin()
-        if config.restore_from and not self._directory.exists():
+        if config.restore_from and not self._directory.exists() and self._admission is None:
             self._note_reason(f"this machine restores the cluster from {config.restore_from}")
             staging_dir = self._attempt.staging_dir
             for line in await asyncio.to_thread(
@@ -194,7 +227,9 @@ class PeerBootstrap:
         if self._directory.exists() and self._needs_bucket():
             await self._adopt_bucket()
         name, zone = joining.choose_defaults(self._peers.index(own.address))
-        return Founding(dataclasses.replace(own, name=own.name or name, zone=own.zone or zone), cluster_id)
+        return Founding(
+            dataclasses.replace(own, name=own.name or name, zone=own.zone or zone), cluster_id, self._admission
+        )
 
     def _needs_bucket(self) -> bool:
         """Return True for a stopped cluster that lacks the configured bucket, as after a restore or a recovery."""
@@ -203,7 +238,7 @@ class PeerBootstrap:
         if state.medium.url or state.name != self._config.name or is_recovery_unfinished(directory):
             return False  # the start reports the last two
         is_running = any(map(directory.find_process, (*SIDECARS, *(spec.id for spec in state.members))))
-        return bool(self._config.medium.url) and not is_running
+        return bool(without_other_bucket(self._config, self._node_dir.regions).medium.url) and not is_running
 
     async def _adopt_bucket(self) -> None:
         await asyncio.to_thread(backups.move_to_bucket, self._directory, self._config.medium, self._check_stop)

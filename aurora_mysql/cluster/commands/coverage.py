@@ -45,7 +45,7 @@ COMMANDS: Final = {
     **dict.fromkeys(("start", "init", "stop", "restart", "api", "env"), Coverage.INSTALLATION),
     **dict.fromkeys(("manager export", "manager import", "manager move"), Coverage.INSTALLATION),
     **dict.fromkeys(("machine add", "machine list", "machine remove", "machine revoke"), Coverage.INSTALLATION),
-    **dict.fromkeys(("region switch", "region promote"), Coverage.INSTALLATION),
+    **dict.fromkeys(("region list", "region switch", "region promote", "region remove"), Coverage.INSTALLATION),
     **dict.fromkeys(("key create", "sample", "completion", "help"), Coverage.NONE),
 }
 #: For each command that covers only the home cluster, what does the same for a cluster of the API.

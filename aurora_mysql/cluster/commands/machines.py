@@ -1,4 +1,4 @@
-"""The `machine` and `region` commands."""
+"""The `machine` commands."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ import argparse
 import time
 from collections.abc import Callable
 
-from aurora_mysql.backup.times import format_instant
 from aurora_mysql.cluster.commands.machine_coverage import ApiClusters
 from aurora_mysql.cluster.commands.recover import recover_machine
 from aurora_mysql.cluster.commands.status import format_machines
@@ -27,7 +26,6 @@ from aurora_mysql.errors import ConfigError
 _POLL_S = 0.3
 #: After a move has been blocked for this long, the command prints the reason, and later gives up waiting.
 _REPORT_BLOCKED_S, _GIVE_UP_S = 5.0, 60.0
-_REGION_PROMOTE_TIMEOUT_S = 3600.0
 
 
 def add_node_options(parser: argparse.ArgumentParser) -> None:
@@ -35,7 +33,7 @@ def add_node_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--address", default="", metavar="HOST", help=text)
     parser.add_argument("--name", default="", help="name of this machine (default: machine-1, machine-2, ...)")
     parser.add_argument("--zone", default="", help="az-a, az-b or az-c (default: the zone with the fewest machines)")
-    parser.add_argument("--region", default="", help="region of this machine (default: the writer's region)")
+    parser.add_argument("--region", default="", help="region of this machine (default: that of the joined cluster)")
 
 
 def parse_node_options(options: argparse.Namespace) -> NodeOptions:
@@ -67,12 +65,6 @@ class FleetCommands:
         recover.add_argument(
             "--accept-data-loss", action="store_true", help="recover (default: only show what may be lost)"
         )
-        region = command("region", None, "Move the writer to another region.")
-        actions = region.add_subparsers(required=True, metavar="ACTION")
-        switch = add_action(actions, "switch", "Switch over to REGION without data loss.", self._switch)
-        switch.add_argument("name", metavar="REGION")
-        text = "Fail over to this machine's region after losing the writer's region. Unreplicated commits are lost."
-        add_action(actions, "promote", text, self._promote)
 
     def _add(self, options: argparse.Namespace) -> int:
         valid_s = parse_amount(options.valid, "s")
@@ -132,30 +124,6 @@ class FleetCommands:
         machines = self._call_supervisor(options, MachinesRpc.machines())
         clusters.warn_of_missing_copies(machines)
         clusters.warn_of_dependence(describe_uneven_copies(machines))
-        return 0
-
-    def _switch(self, options: argparse.Namespace) -> int:
-        self._call_supervisor(options, MachinesRpc.region_switch(region=options.name))
-        print(f"the volume is moving to region {options.name}; writes continue", flush=True)
-        self._wait(options, lambda machines: machines["region"] == options.name and machines["settled"])
-        print(f"region {options.name} has the writer")
-        self._open_api_clusters(options).warn_of_uncovered(
-            "keep the old region's machines running until `aurora-mysql machine list` no longer warns of them"
-        )
-        return 0
-
-    def _promote(self, options: argparse.Namespace) -> int:
-        answer = self._call_supervisor(options, MachinesRpc.region_promote(), timeout_s=_REGION_PROMOTE_TIMEOUT_S)
-        print(
-            f"region {answer['region']} resumes at LSN {answer['lsn']}, committed {format_instant(answer['time_us'])}"
-        )
-        missed_note = f", at least {answer['missed']} records" if answer["missed"] else ""
-        print(f"lost: whatever was committed after {format_instant(answer['level_us'])}{missed_note}", flush=True)
-        self._open_api_clusters(options).warn_of_uncovered(
-            "this region has no copy of them, so restore them with `aurora-mysql restore --from`"
-        )
-        self._wait(options, lambda machines: machines["region"] == answer["region"] and machines["settled"])
-        print(f"region {answer['region']} has the writer")
         return 0
 
     def _wait(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import logging
 import os
 import socket
@@ -26,8 +27,9 @@ from aurora_mysql.cluster.commands.start_preparation import (
     prepare_resume,
 )
 from aurora_mysql.cluster.commands.start_progress import print_progress, watch_start
+from aurora_mysql.cluster.fleet import region_split
 from aurora_mysql.cluster.fleet.fleet import Fleet
-from aurora_mysql.cluster.fleet.join import NodeOptions
+from aurora_mysql.cluster.fleet.join import Admission, NodeOptions
 from aurora_mysql.cluster.fleet.token_source import TokenSource
 from aurora_mysql.cluster.process.instance_rpc import InstanceRpc
 from aurora_mysql.cluster.process.paused_state import PausedState
@@ -101,9 +103,9 @@ async def start(
         (state, root), is_first_node = prepare_resume(config, paused), False
     else:
         try:
-            async with _meet_peers(config, own, source, stop, may_create=not must_exist) as (own, cluster_id):
+            async with _meet_peers(config, own, source, stop, may_create=not must_exist) as (own, new_id, admission):
                 state, root, is_first_node = await prepare_directory(
-                    config, readers, make_volume, output, own, source, keep_instances, cluster_id
+                    config, readers, make_volume, output, own, source, keep_instances, new_id, admission
                 )
         except StoppedError as stopped:
             print_progress(str(stopped))
@@ -164,6 +166,9 @@ async def start(
     if supervisor.should_reexec:
         log.info("restarting with the installed release")
         subprocesses.reexec({_REEXEC_VARIABLE: "1"})
+    if region_split.is_pending(directory) and not stop.is_set():
+        log.info("restarting as a machine of a region with its own storage")
+        subprocesses.reexec({_REEXEC_VARIABLE: "1"})
     if config.peers and node_dir.has_expired and not stop.is_set():
         log.info("the cluster has removed this machine while it was lost; restarting to join again")
         subprocesses.reexec({_REEXEC_VARIABLE: "1"})
@@ -195,9 +200,9 @@ async def initialise(config: ClusterConfig, *, readers: int | None, own: NodeOpt
     _set_aside_remains(directory)
     if directory.exists():
         raise ConfigError(f"{directory.root} already contains a cluster: run it with `aurora-mysql start`")
-    async with _meet_peers(config, own, token, asyncio.Event(), may_create=True) as (own, cluster_id):
+    async with _meet_peers(config, own, token, asyncio.Event(), may_create=True) as (own, cluster_id, admission):
         state, _, _ = await prepare_directory(
-            config, readers, create_volume, _print_line, own, token, cluster_id=cluster_id
+            config, readers, create_volume, _print_line, own, token, cluster_id=cluster_id, admission=admission
         )
     _print_line(f"cluster id: {state.cluster_id}")
 
@@ -205,11 +210,16 @@ async def initialise(config: ClusterConfig, *, readers: int | None, own: NodeOpt
 @asynccontextmanager
 async def _meet_peers(
     config: ClusterConfig, own: NodeOptions, token: TokenSource, stop: asyncio.Event, *, may_create: bool
-) -> AsyncIterator[tuple[NodeOptions, str]]:
-    """Wait for the configured peers, if any. Yield this machine's options, and the id for a cluster that it creates."""
+) -> AsyncIterator[tuple[NodeOptions, str, Admission | None]]:
+    """Wait for the configured peers, if any. Yield this machine's options, and the fields of `Founding`."""
     directory = DataDir(config.data_dir)
+    if config.machine_region and own.region not in ("", config.machine_region):
+        raise ConfigError(f"--region is {own.region}, but [machines] region is {config.machine_region}")
+    own = dataclasses.replace(own, region=own.region or config.machine_region)
+    if config.primary_peers and not (config.peers and own.region) and not directory.exists():
+        raise ConfigError("[machines] primary_peers needs peers and region, which describe this machine's own region")
     if not config.peers or (token and not directory.exists()):
-        yield own, ""
+        yield own, "", None
         return
     if not directory.exists() and not UnfinishedAttempt(directory).read_cluster_id():
         directory.check_unused()
@@ -217,7 +227,7 @@ async def _meet_peers(
     directory.lock_supervisor().close()
     with lock_file(directory.peers_lock_path, f"another process is already starting in {directory.root}"):
         founding = await PeerBootstrap(config, directory, stop, print_progress).run(own, may_create=may_create)
-        yield (own, "") if founding is None else (founding.own, founding.cluster_id)
+        yield (own, "", None) if founding is None else (founding.own, founding.cluster_id, founding.admission)
 
 
 async def _print_join_command(fleet: Fleet, output: Callable[[str], None]) -> None:

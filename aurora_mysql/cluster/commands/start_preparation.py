@@ -13,9 +13,20 @@ from pathlib import Path
 
 from aurora_mysql.cluster.bootstrap.unfinished import UnfinishedAttempt
 from aurora_mysql.cluster.commands.start_progress import print_progress
+from aurora_mysql.cluster.fleet import region_split
 from aurora_mysql.cluster.fleet.etcd import check_etcd
 from aurora_mysql.cluster.fleet.forced_recovery import is_recovery_unfinished
-from aurora_mysql.cluster.fleet.join import NodeOptions, Token, bootstrap_first_node, check_address, join
+from aurora_mysql.cluster.fleet.join import (
+    Admission,
+    NodeOptions,
+    Token,
+    bootstrap_first_node,
+    check_address,
+    check_no_manager_state,
+    install_response,
+    request_admission,
+)
+from aurora_mysql.cluster.fleet.region_join import adapt_config, install_guards, install_region, without_other_bucket
 from aurora_mysql.cluster.fleet.release_check import check_other_machines
 from aurora_mysql.cluster.fleet.sidecars import GATEWAY
 from aurora_mysql.cluster.fleet.token_source import TokenSource
@@ -82,8 +93,11 @@ async def prepare_directory(
     token: TokenSource,
     keep_instances: bool = False,
     cluster_id: str = "",
+    admission: Admission | None = None,
 ) -> tuple[ClusterState, RootKey | None, bool]:
     """Create, join or check the data directory. A peer that founds the cluster gives the `cluster_id` for a new one.
+
+    With `admission`, or a token for another region, the new cluster becomes a region of an existing global database.
 
     Returns:
         The cluster state, the root key, and whether this call enabled multi-machine mode.
@@ -95,26 +109,39 @@ async def prepare_directory(
     if config.postgresql_port != OFF:
         find_postgresql()
     is_new_directory = not directory.exists()
+    if not is_new_directory and region_split.is_pending(directory):
+        region_split.finish(directory, config.encryption_key)
     if token and is_new_directory:
         parsed = Token.parse(token.read())
         directory.initialise(config)
         print_progress("contacting the cluster to join it")
-        output(f"joined as {(await asyncio.to_thread(join, config, directory, parsed, own)).machine}")
+        check_no_manager_state(directory)
+        admission = await asyncio.to_thread(request_admission, config, parsed, own)
+        if not admission.founds_region:
+            install_response(config, directory, admission.response, admission.key)
+        output(f"joined as {admission.response['name']}")
+    if admission is not None and not admission.founds_region:
+        admission = None
+    config = adapt_config(config, admission) if admission else without_other_bucket(config, node_dir.regions)
     fresh = not directory.exists()
     configured_password = config.read_admin_password() if fresh else ""
     password = choose_admin_password(config, configured_password, config.load_password_policy()) if fresh else ""
+    if admission is not None:  # the primary's accounts apply
+        configured_password = password = admission.response["founding"]["password"]
     if not fresh and is_recovery_unfinished(directory):
         raise ConfigError("a forced recovery was interrupted: repeat `aurora-mysql machine recover --accept-data-loss`")
-    is_first_node = bool(own.address) and not node_dir.exists
-    if token and not node_dir.exists:
+    is_first_node = bool(own.address) and not node_dir.exists and admission is None
+    if token and not node_dir.exists and admission is None:
         raise ConfigError(f"{directory.root} already contains another cluster: join with an empty data directory")
     if is_first_node:
         check_address(config, own.address)
     elif node_dir.exists:
         node_dir.check_member()
+        if config.machine_region not in ("", region := node_dir.own_machine.region):
+            raise ConfigError(f'this machine is in region {region}, so [machines] region must be "{region}"')
         check_etcd(config)
         listen_address(node_dir.own_machine.address)  # resolved once, before the supervisor's loop needs it
-    elif own != NodeOptions():
+    elif admission is None and own not in (NodeOptions(), NodeOptions(region=config.machine_region)):
         raise ConfigError("--name, --zone and --region apply only to multi-machine clusters: add --address or --join")
     state = directory.initialise(config) if fresh else directory.load(config)
     # A format is required only once every machine has release 0.6 or later.
@@ -124,12 +151,15 @@ async def prepare_directory(
         state.cluster_id = cluster_id
     if cluster_id and not state.members:
         state.instance_prefix = own.name  # as after it has been emptied and has joined again
+    if admission is not None:
+        state.instance_prefix = admission.response["name"]
     root, keyring = _obtain_root_key(config, directory, state, fresh=fresh)
     directory.prepare_run()
     directory.restrict_external_paths(state)
     directory.lock_supervisor().close()
     choose_ports(config, state)
-    if (is_first_node or node_dir.exists) and not state.members and readers is None and "readers" not in config.said:
+    is_multi_node = is_first_node or node_dir.exists or admission is not None
+    if is_multi_node and not state.members and readers is None and "readers" not in config.said:
         readers = 0  # readers run on the other machines
     if not keep_instances:
         plan_members(config, state, readers=readers, last_tiers=read_configured_tiers(directory))
@@ -145,10 +175,14 @@ async def prepare_directory(
     if fresh:
         output(f"new cluster in {directory.root}")
         state.initial_settings = config.select_initial()
-        directory.save_password(password, root)
+        if password or admission is None:
+            directory.save_password(password, root)
         if keyring is not None:
             open_keyrings(directory).write(keyring)
         make_volume(directory, state)
+        if admission is not None:
+            install_guards(directory, root, admission)
+            install_region(directory, state, root, admission)
     elif (
         make_volume is create_volume
         and not node_dir.exists
@@ -159,7 +193,7 @@ async def prepare_directory(
     UnfinishedAttempt(directory).finish()
     if is_first_node:
         bootstrap_first_node(config, directory, state, own)
-    if fresh and not configured_password:
+    if fresh and not configured_password and admission is None:
         where = "`aurora-mysql key admin-password` shows it again" if root else f"kept in {directory.password_path}"
         output(f"administrator: {config.admin_user}, password: {directory.password(root)} ({where})")
     return state, root, is_first_node

@@ -8,6 +8,7 @@ from aurora_mysql.cluster.commands.engine_version import format_engine
 from aurora_mysql.cluster.commands.versions import describe_versions
 from aurora_mysql.cluster.process.clusters_document import ClusterHealth, ClusterStatus
 from aurora_mysql.cluster.process.health import assess_health
+from aurora_mysql.cluster.process.region_reports import RegionsStatus
 from aurora_mysql.cluster.process.status_document import (
     CopyDocument,
     Health,
@@ -104,6 +105,24 @@ def format_machines(document: MachinesStatus, quorums: Mapping[str, str] | None 
     return lines
 
 
+def format_regions(document: RegionsStatus) -> list[str]:
+    """Format the `regions` object of the status document."""
+    rows = [
+        {
+            "REGION": one["name"],
+            "ROLE": one["role"],
+            "STATE": one["state"],
+            "DURABLE LSN": "-" if one["lsn"] is None else str(one["lsn"]),
+            "LAG": _format_ms(one["lag_ms"]),
+            "MACHINES": ",".join(one["addresses"]),
+            "NOTES": ", ".join(filter(None, (one["problem"], "this region" if one["name"] == document["own"] else ""))),
+        }
+        for one in document["list"]
+    ]
+    summary = f"{document['database_id']}, generation {document['generation']}"
+    return [*_format_table(rows), "", _format_field("global database", summary)]
+
+
 def format_status(document: StatusDocument) -> str:
     """Format the status document, which ``--json`` prints unformatted."""
     lines = []
@@ -138,6 +157,8 @@ def format_status(document: StatusDocument) -> str:
     lines += _format_uncopied_tables(document["instances"])
     if "machines" in document:
         lines += ["", *format_machines(document["machines"])]
+    if "regions" in document:
+        lines += ["", *format_regions(document["regions"])]
     if (volume := document["volume"]) is not None:
         lines += ["", *_format_copies(volume["copies"]), "", *_format_volume(volume)]
     if (backup := document["backup"]) is not None:
@@ -161,7 +182,7 @@ def _format_instances(instances: Sequence[InstanceStatus], addresses: Mapping[st
                 "INSTANCE": item["id"],
                 "ENDPOINT": addresses[item["id"]],
                 "MACHINE": item.get("machine", ""),
-                "ROLE": item["role"],
+                "ROLE": item["role"] + (" (leader)" if item.get("is_leader") else ""),
                 "STATE": item["state"],
                 "LSN": str(item["applied_lsn"]),
                 "LAG": _format_ms(item["lag_ms"]),

@@ -91,8 +91,8 @@ class StatusCommand:
             others = fetch_api_clusters(home, config.encryption_key)
             document["health"] = assess_installation(document["health"], others)
             document["clusters"] += others["list"]
-            if "machines" in document:
-                document["warnings"] = list_region_warnings(document["machines"], others["list"])
+            if "regions" in document:
+                document["warnings"] = list_region_warnings(document["regions"], others["list"])
         print(json.dumps(document, indent=2) if options.json else format_status(document))
 
     def _show_api_cluster(self, options: argparse.Namespace, config: ClusterConfig, home: DataDir) -> None:

@@ -51,7 +51,7 @@ def check_zone_has_machine(roster: Roster, zone: str) -> None:
 
 
 def find_expired(roster: Roster, lost_s: Mapping[str, float], timeout_s: float) -> Machine | None:
-    """Return a machine of the writer's region that has been lost for `timeout_s`, and that no zone needs."""
+    """Return a machine that has been lost for `timeout_s`, and that no zone needs."""
     needed = {*roster.zone_owners(), *map(roster.preferred_owner, ZONES)}
     unneeded = (machine for machine in roster.eligible_machines() if machine not in needed)
     return next((machine for machine in unneeded if lost_s.get(machine.name, -math.inf) >= timeout_s), None)

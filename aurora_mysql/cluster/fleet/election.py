@@ -112,11 +112,17 @@ class Writer:
     machine: str
     instance: str
     epoch: int
+    #: It only leads a secondary region.
+    is_following: bool = False
 
 
 def current_writer(view: ElectionView, previous: Writer | None) -> Writer | None:
     """Return the writer to route clients to. The previous one stays if only its supervisor is unreachable."""
-    writers = [Writer(name, report.writer, report.epoch) for name, report in view.reports.items() if report.writer]
+    writers = [
+        Writer(name, report.writer, report.epoch, any(item.get("is_leader") for item in report.instances))
+        for name, report in view.reports.items()
+        if report.writer
+    ]
     if previous is not None and previous.machine not in view.reports and not view.is_lost(previous.machine):
         writers.append(previous)
     newest = max(writers, key=lambda writer: writer.epoch, default=None)
@@ -124,28 +130,20 @@ def current_writer(view: ElectionView, previous: Writer | None) -> Writer | None
 
 
 def nearest_readers(view: ElectionView) -> list[tuple[str, str]]:
-    """Return (machine, instance) of the nearest readers: same machine, else same zone, same region, or anywhere."""
+    """Return (machine, instance) of the nearest readers: same machine, else same zone, or anywhere."""
     own, by_distance = view.roster.find(view.own), dict[int, list[tuple[str, str]]]()
     for machine in view.roster.machines:
         if own is not None and machine.name in view.reports:
-            same = (machine.name == own.name, machine.zone == own.zone, True)
-            distance = same.index(True) if machine.region == own.region else len(same)
+            distance = (machine.name == own.name, machine.zone == own.zone, True).index(True)
             for reader in view.reports[machine.name].readers:
                 by_distance.setdefault(distance, []).append((machine.name, reader))
     return by_distance[min(by_distance)] if by_distance else []
 
 
-def nearest_link_readers(view: ElectionView, writer: Writer | None) -> list[tuple[str, str]]:
-    """Return (machine, instance) of the nearest readers that accept links.
-
-    A reader in another region is left out if the writer is in this one, because the writer answers sooner.
-    """
-    regions = {machine.name: machine.region for machine in view.roster.machines}
-    region = regions.get(view.own)
-    is_writer_near = writer is not None and regions.get(writer.machine) == region
+def nearest_link_readers(view: ElectionView) -> list[tuple[str, str]]:
+    """Return (machine, instance) of the nearest readers that accept links."""
     reports = {
         name: replace(report, instances=tuple(one for one in report.instances if one["id"] in report.link_targets))
         for name, report in view.reports.items()
-        if not is_writer_near or regions.get(name) == region
     }
     return nearest_readers(replace(view, reports=reports))

@@ -13,12 +13,15 @@ from collections.abc import Awaitable, Callable
 from aurora_mysql.cluster.fleet.handlers import FleetRequests
 from aurora_mysql.cluster.fleet.problem_log import ProblemLog
 from aurora_mysql.cluster.fleet.reconciler import Reconciler
+from aurora_mysql.cluster.fleet.region_monitor import RegionMonitor
+from aurora_mysql.cluster.fleet.region_requests import HandOver, RegionRequests
 from aurora_mysql.cluster.fleet.roster_controller import RosterController
 from aurora_mysql.cluster.fleet.routing import FleetRouting
 from aurora_mysql.cluster.fleet.sidecars import GATEWAY, STORAGE, Sidecar, build_command
 from aurora_mysql.cluster.fleet.state import FleetState
 from aurora_mysql.cluster.members.group import InstanceGroup
 from aurora_mysql.cluster.members.instance_handle import InstanceHandle
+from aurora_mysql.cluster.process.rpc import ControlServer
 from aurora_mysql.cluster.state.managed_settings import ManagedSettings
 from aurora_mysql.errors import StorageError
 from aurora_mysql.util.timers import wait_aligned
@@ -45,28 +48,42 @@ class Fleet:
         managed: ManagedSettings,
         make_writer: Callable[[InstanceHandle], Awaitable[None]],
         publish_routes: Callable[[], None],
+        hand_over: HandOver,
     ) -> None:
         self._lock = group.lock
         self._publish_routes = publish_routes
         self._directory, self._problems = group.directory, ProblemLog(log)
         state = self.state = FleetState(group)
         self._sidecars = {name: Sidecar(name, self._directory, state.note_change) for name in (STORAGE, GATEWAY)}
-        self.routing = FleetRouting(group, state, managed, self._sidecars[GATEWAY])
+        regions = self.regions = RegionMonitor(group, state)
+        self.routing = FleetRouting(group, state, regions, managed, self._sidecars[GATEWAY])
         self.roster_controller = RosterController(group, state)
-        self.reconciler = Reconciler(group, state, self.roster_controller, self._sidecars[STORAGE])
-        self.requests = FleetRequests(group, state, self.roster_controller, self.reconciler, make_writer)
+        self.reconciler = Reconciler(group, state, self.roster_controller, regions)
+        region_requests = RegionRequests(group, state, regions, hand_over)
+        self.requests = FleetRequests(group, state, self.roster_controller, regions, region_requests, make_writer)
         self._tasks = (
             asyncio.create_task(self._run(), name="fleet"),
             asyncio.create_task(state.feed.run(), name="report-feed"),
             asyncio.create_task(state.watch_machine()),
             asyncio.create_task(state.etcd.run(), name="etcd-monitor"),
+            asyncio.create_task(regions.run(), name="regions"),
+            asyncio.create_task(self._serve_regions(), name="serve-regions"),
         )
+
+    async def _serve_regions(self) -> None:
+        """Serve the requests that the gateway passes on from other regions, until cancelled."""
+        server = ControlServer(self.requests.region_handlers.handle, self._directory.token())
+        self.regions.service_port = await server.start()
+        try:
+            await asyncio.Future[None]()
+        finally:
+            await server.stop()
 
     @property
     def is_steady(self) -> bool:
         """True if nothing needs attention before the next event: all machines and sidecars work, and no zone moves."""
         state = self.state
-        if state.may_fail_over or state.pending_roster is not None or not self.routing.is_routed:
+        if state.may_fail_over or not self.routing.is_routed:
             return False
         sidecars = (*self._sidecars.values(), state.etcd.sidecar)
         return state.node_dir.roster.is_settled and all(sidecar.is_steady for sidecar in sidecars)
@@ -98,7 +115,7 @@ class Fleet:
                     self._publish_routes()
                 self._watch_clocks()
                 # This runs without the supervisor's lock, whose holder may be waiting for the broken etcd.
-                if self.state.has_polled_peers() and self.state.pending_roster is None:
+                if self.state.has_polled_peers():
                     self.roster_controller.repair_etcd()
             except (OSError, StorageError) as error:
                 self._problems.report("machine", logging.ERROR, "failed to maintain this machine: %s", error)

@@ -12,8 +12,11 @@ from aurora_mysql.cluster.fleet.reports import ReportDocument
 from aurora_mysql.cluster.fleet.signed_messages import SignedMessage
 from aurora_mysql.cluster.process.instance_rpc import CheckpointResult
 from aurora_mysql.cluster.process.methods import method, strict_method
+from aurora_mysql.cluster.process.region_reports import RegionReport
 from aurora_mysql.cluster.process.supervisor_rpc import ClusterPart
 from aurora_mysql.cluster.state.custom_endpoints import ForwardedEndpoint
+from aurora_mysql.cluster.state.guards import StoredGuards
+from aurora_mysql.network.region_map import RegionMapDocument
 from aurora_mysql.network.roster import RosterDocument
 from aurora_mysql.util.formats import StoredFormats
 
@@ -32,6 +35,7 @@ class JoinRequest(TypedDict):
         formats: the formats that it can read. Releases without this key are refused, here and in the response.
         chunk_store: the settings of `[chunk_store]` that must be the cluster's, if it has a url.
         position: only from a peer: its index in `[machines] peers`.
+        is_first: all peers of its region are empty, so it replaces any earlier region of that name.
     """
 
     secret: str
@@ -46,6 +50,16 @@ class JoinRequest(TypedDict):
     region: str
     chunk_store: NotRequired[dict[str, str | bool]]
     position: NotRequired[int]
+    is_first: NotRequired[bool]
+
+
+class RegionFounding(TypedDict):
+    """The first machine of a new region also gets this. `key` names the key of an encrypted primary."""
+
+    regions: RegionMapDocument
+    password: str
+    key: str
+    guards: StoredGuards
 
 
 class JoinResponse(TypedDict):
@@ -59,6 +73,14 @@ class JoinResponse(TypedDict):
     root_key_id: str
     files: dict[str, str]
     formats: NotRequired[StoredFormats]
+    founding: NotRequired[RegionFounding]
+
+
+class RegionExchange(TypedDict):
+    """A supervisor's map of the regions, and its report about its own."""
+
+    regions: RegionMapDocument
+    report: RegionReport
 
 
 class GatewayRoutes(TypedDict):
@@ -73,6 +95,9 @@ class GatewayRoutes(TypedDict):
             still run there, so the gateway closes its client connections to that writer.
         forwarded: the custom endpoints and instance addresses with remote members.
         hosts: the addresses of the cluster endpoint and the reader endpoint, which a rename changes.
+        leader: only in a secondary region: the machine and id of its leader, if that is remote. `writer` is then in
+            another region, and has qualified names.
+        region_ports: the local ports of the services for other regions, by the tunnel's target.
     """
 
     ports: dict[str, list[int]]
@@ -82,6 +107,8 @@ class GatewayRoutes(TypedDict):
     deposed: list[str]
     forwarded: list[ForwardedEndpoint]
     hosts: list[str]
+    leader: NotRequired[tuple[str, str] | None]
+    region_ports: NotRequired[dict[str, int]]
 
 
 class GatewayPorts(TypedDict):
@@ -133,6 +160,30 @@ class PeerRpc(Protocol):
     @strict_method
     def list_cluster_parts(self) -> dict[str, ClusterPart]:
         """Return this machine's parts of the API's clusters, by resource id."""
+
+    @strict_method
+    def exchange_regions(self, *, regions: RegionMapDocument) -> RegionExchange:
+        """Merge the map of another machine of this region."""
+
+    @strict_method
+    def switch_region(self, *, region: str, is_forwarded: bool) -> bool:
+        """Serve `RegionRpc.switch` on the leader's machine."""
+
+
+class RegionRpc(Protocol):
+    """The only methods that a supervisor offers to the machines of other regions."""
+
+    @method
+    def exchange(self, *, regions: RegionMapDocument) -> RegionExchange:
+        """Merge the caller's map."""
+
+    @strict_method
+    def switch(self, *, region: str, is_forwarded: bool) -> bool:
+        """Begin a switchover to `region`."""
+
+    @strict_method
+    def admit(self, *, request: JoinRequest) -> JoinResponse:
+        """Admit a machine whose token or signature the caller has checked."""
 
 
 class GatewayRpc(Protocol):

@@ -16,14 +16,13 @@ import dataclasses
 import json
 import shutil
 from dataclasses import dataclass
-from pathlib import Path
 
 from aurora_mysql.backup.new_cluster import create_from_checkpoint
 from aurora_mysql.backup.progress import Progress
 from aurora_mysql.backup.salvage import Salvage, SalvagedState
 from aurora_mysql.backup.times import format_instant
 from aurora_mysql.cluster.fleet.tunnels import peer_fingerprint
-from aurora_mysql.cluster.state import region_promotion
+from aurora_mysql.cluster.state import staged_volume
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.earlier_backups import record_earlier_backups
 from aurora_mysql.encryption.root_key import RootKey
@@ -118,9 +117,7 @@ def plan_recovery(directory: DataDir, root: RootKey | None) -> RecoveryPlan:
     zones = [zone for zone in ZONES if roster.zone_owner(zone).name == node_dir.name]
     if not zones:
         keepers = ", ".join(machine.name for machine in roster.zone_owners())
-        raise ConfigError(
-            f"{node_dir.name} keeps no copies: recover on one of {keepers}, or in a second region use `region promote`"
-        )
+        raise ConfigError(f"{node_dir.name} keeps no copies: recover on one of {keepers}")
     volume = directory.root / "volume"
     bucket = ChunkLocation(state.medium, volume) if state.medium.url else None
     salvage = Salvage(
@@ -147,10 +144,10 @@ def recover(directory: DataDir, plan: RecoveryPlan, root: RootKey | None) -> Non
         cluster_id = _build_volume(directory, plan, root)
     except (AuroraError, OSError):
         # The space may be enough for the other clusters. The first error says more than one of this removal would.
-        shutil.rmtree(region_promotion.staging_dir(directory), ignore_errors=True)
+        shutil.rmtree(staged_volume.staging_dir(directory), ignore_errors=True)
         raise
     node_dir = NodeDirectory(directory.root)
-    roster = node_dir.roster.detach_region(node_dir.own_machine).without(plan.dropped)
+    roster = node_dir.roster.recreate([node_dir.own_machine])
     journal = {"cluster_id": cluster_id, "roster": roster.to_json()}
     write_durably(directory.root / _JOURNAL, json.dumps(journal).encode())
     finish_recovery(directory)
@@ -158,10 +155,10 @@ def recover(directory: DataDir, plan: RecoveryPlan, root: RootKey | None) -> Non
 
 def _build_volume(directory: DataDir, plan: RecoveryPlan, root: RootKey | None) -> str:
     """Write the new volume into the staging directory, and return its cluster id."""
-    salvage, state, staging = plan.salvage, plan.state, region_promotion.staging_dir(directory)
+    salvage, state, staging = plan.salvage, plan.state, staged_volume.staging_dir(directory)
     chunks = sum(kept.estimate_chunks() for kept in (state.base, *plan.kept_snapshots))
     progress = Progress("recover", chunks, unit="chunks")
-    region_promotion.begin(directory)
+    staged_volume.begin(directory)
     cluster_id = create_from_checkpoint(
         staging,
         salvage.chunks,
@@ -195,9 +192,8 @@ def finish_recovery(directory: DataDir) -> None:
     """Switch to the volume of the committed recovery. The caller holds the supervisor's lock."""
     path, node_dir = directory.root / _JOURNAL, NodeDirectory(directory.root)
     journal, state = json.loads(path.read_bytes()), directory.load()
-    for spec in state.members:
-        _clear_directory(directory.instance(spec.id))  # its database file may be ahead of the recovered log
-    region_promotion.finish(directory)
+    staged_volume.clear_instances(directory, state)
+    staged_volume.finish(directory)
     (node_dir.directory / "claim.json").unlink(missing_ok=True)
     node_dir.save(node_dir.name, Roster.from_json(journal["roster"]))
     record_earlier_backups(directory, state.medium.url)
@@ -205,18 +201,6 @@ def finish_recovery(directory: DataDir) -> None:
     sync_directory(directory.root)
     path.unlink()
     sync_directory(directory.root)
-
-
-def _clear_directory(directory: Path) -> None:
-    """Delete the content only, as the directory may be a mount point or a link. Commits that were set aside stay."""
-    if not path_checks.exists(directory):
-        return
-    for entry in set(directory.iterdir()) - {directory / "lost+found", *directory.glob("discarded-*")}:
-        if path_checks.is_dir(entry) and not path_checks.is_symlink(entry):
-            shutil.rmtree(entry)
-        else:
-            entry.unlink()
-    sync_directory(directory)
 
 
 def _local_copies(directory: DataDir) -> list[CopyLayout]:

@@ -23,7 +23,14 @@ from aurora_mysql.cluster.fleet.fleet_rpc import GatewayPorts, GatewayRoutes, Ga
 from aurora_mysql.cluster.fleet.problem_log import ProblemLog
 from aurora_mysql.cluster.fleet.sidecars import GATEWAY
 from aurora_mysql.cluster.fleet.tunnel_relay import TunnelRelay
-from aurora_mysql.cluster.fleet.tunnels import HEADER_TIMEOUT_S, StreamPair, TunnelHeader, encode_line, read_header
+from aurora_mysql.cluster.fleet.tunnels import (
+    HEADER_TIMEOUT_S,
+    Refusal,
+    StreamPair,
+    TunnelHeader,
+    encode_line,
+    read_header,
+)
 from aurora_mysql.cluster.process.instance_rpc import InstanceRpc
 from aurora_mysql.cluster.process.methods import Request
 from aurora_mysql.cluster.process.rpc import ControlClient, ControlError, ControlServer, Handlers
@@ -40,6 +47,9 @@ from aurora_mysql.network.addresses import listen_address
 from aurora_mysql.network.certificates import fingerprint
 from aurora_mysql.network.detachable_streams import DetachableStream, MachineStream
 from aurora_mysql.network.node_directory import PROTOCOL_VERSIONS, NodeDirectory, is_local_peer, tune_socket
+from aurora_mysql.network.region_map import SEPARATOR, RegionMap, qualify
+from aurora_mysql.network.roster import Machine
+from aurora_mysql.regions.protocol import TUNNEL_TARGET
 from aurora_mysql.util.addresses import get_local_port
 from aurora_mysql.util.formats import READABLE_FORMATS, find_oldest_release
 from aurora_mysql.util.tcp_server import ConnectionServer, Serve
@@ -51,6 +61,7 @@ GATEWAY_CONTROL = f"{GATEWAY}.control"
 _JOIN_TIMEOUT_S, _HEALTH_TIMEOUT_S = 20.0, 1.0
 _MAX_CONNECTIONS, _LISTEN_RETRY_S = 20_000, 5.0
 _MAX_UNAUTHENTICATED = 16
+_REGION_TARGETS = ("region", TUNNEL_TARGET)
 
 
 class Gateway:
@@ -77,9 +88,9 @@ class Gateway:
         self._tunnels: dict[asyncio.Task[object], tuple[str, str]] = {}
         self._relay = TunnelRelay()
         self._retiring = asyncio.Event()
-        self._health = MetricsServer(
-            None, health=HealthCheck(self._state.cluster_id, self._probes, partial(fetch_readiness, directory))
-        )
+        readiness = partial(fetch_readiness, directory)
+        check = HealthCheck(self._state.cluster_id, self._probes, readiness, node_dir.find_database_id)
+        self._health = MetricsServer(None, health=check)
         self.handlers = Handlers(GatewayRpc.route.bind(self._route), GatewayRpc.retire.bind(self._retire))
 
     async def run(self) -> None:
@@ -137,7 +148,7 @@ class Gateway:
         self._routes = routes
         for task, (machine, kind) in self._tunnels.items():
             # Keep supervisor connections: they detect that a lost machine is back.
-            if (machine in routes["lost"] and kind != "here: supervisor") or (
+            if (machine in routes["lost"] and kind not in ("here: supervisor", "here: region")) or (
                 machine in routes["deposed"] and kind == "writer"
             ):
                 task.cancel()  # otherwise clients hang for minutes and transactions keep their locks
@@ -245,23 +256,17 @@ class Gateway:
         token, machine = str(request.pop("token", "")), str(request.pop("machine", ""))
         if not hmac.compare_digest(token.encode(), self._token.encode()):
             raise ValueError("wrong cluster token")
-        if request.get("to") not in ("writer", "reader"):
-            raise ValueError("a link must lead to a writer or a reader")
+        if request.get("to") not in ("writer", "reader", TUNNEL_TARGET):
+            raise ValueError("a link must lead to a writer, a reader or another region's leader")
         if machine not in self._routes["lost"]:
             await self._proxy((reader, link), machine, {**request, "port": None})  # exempt from security groups
 
     async def _proxy_redo(self, reader: asyncio.StreamReader, follower: asyncio.StreamWriter) -> None:
-        if (writer := self._routes["writer"]) is not None:
-            # Compress only between regions. Within a region, bandwidth is cheaper than CPU time.
-            is_cross_region = self._node_dir.own_machine.region != getattr(
-                self._node_dir.roster.find(writer[0]), "region", ""
-            )
-            await self._proxy(
-                (reader, follower), writer[0], {"to": "redo", "instance": writer[1], "packed": is_cross_region}
-            )
+        if (leader := self._routes.get("leader", self._routes["writer"])) is not None:
+            await self._proxy((reader, follower), leader[0], {"to": "redo", "instance": leader[1]})
 
     async def _proxy(self, local: StreamPair, name: str, request: TunnelHeader) -> None:
-        machine = self._node_dir.roster.find(name)
+        machine = self._node_dir.find_machine(name)
         if machine is None:
             return
         tune_socket(local[1].get_extra_info("socket"), idle_s=600)
@@ -296,28 +301,52 @@ class Gateway:
         machine = roster.find_by_certificate(certificate)
         if machine is not None and (address := request.get("address")):
             self._node_dir.announced.record(machine.address, address)
-        if machine is None:  # signed by the cluster's CA, so it is a former member or has only just joined
-            remote.write(
-                encode_line({"refused": "this machine is not a member of the cluster", "roster": roster.to_json()})
-            )
+        regions = self._node_dir.regions
+        if machine is None and regions is not None and (machine := regions.find_by_certificate(certificate)):
+            await self._serve_region(remote, request, machine, regions)
+        elif machine is None:  # signed by the cluster's CA, so it is a former member or has only just joined
+            refusal: Refusal = {"refused": "this machine is not a member of the cluster"}
+            if request.get("to") not in _REGION_TARGETS:
+                refusal["roster"] = roster.to_json()
+            remote.write(encode_line(refusal if regions is None else {**refusal, "regions": regions.to_json()}))
         elif not set(request.get("versions", ())) & set(PROTOCOL_VERSIONS):
             remote.write(encode_line({"refused": f"{self._node_dir.name} runs an incompatible release"}))
         elif release := self._find_needed_release(request):
-            refusal = f"the cluster needs release {release} or later on {machine.name}"
-            self._problems.report(f"release {machine.name}", logging.WARNING, "refused a machine: %s", refusal)
-            remote.write(encode_line({"refused": refusal}))
+            reason = f"the cluster needs release {release} or later on {machine.name}"
+            self._problems.report(f"release {machine.name}", logging.WARNING, "refused a machine: %s", reason)
+            remote.write(encode_line({"refused": reason}))
         elif not (port := self._target_port(request)):
             remote.write(encode_line({"refused": f"{self._node_dir.name} has no {request.get('to')} now"}))
         else:
             with self._track_tunnel(machine.name, f"here: {request['to']}"):
                 await self._accept_tunnel(remote, request, port)
 
+    async def _serve_region(
+        self, remote: MachineStream, request: TunnelHeader, machine: Machine, regions: RegionMap
+    ) -> None:
+        """Serve a machine of another region, which reaches only the writer and the services for regions."""
+        target = request.get("to", "")
+        if target == "writer":
+            request["instance"] = request.get("instance", "").rpartition(SEPARATOR)[2]
+        port = self._target_port(request) if target == "writer" else self._routes.get("region_ports", {}).get(target)
+        if release := self._find_needed_release(request):
+            remote.write(encode_line({"refused": f"the global database needs release {release} or later here"}))
+        elif not port:  # the map tells a machine of release 0.6's second region that it has left this roster
+            remote.write(
+                encode_line({"refused": f"region {regions.own} has no {target} here", "regions": regions.to_json()})
+            )
+        else:
+            with self._track_tunnel(qualify(machine.region, machine.name), f"here: {target}"):
+                await self._accept_tunnel(remote, request, port)
+
     async def _accept_tunnel(self, remote: MachineStream, request: TunnelHeader, port: int) -> None:
         local = DetachableStream(*await asyncio.open_connection("127.0.0.1", port))
         try:
             remote.write(encode_line({}))
-            if request["to"] in ("writer", "reader"):
+            if request["to"] in ("writer", "reader", TUNNEL_TARGET):
                 local.write(encode_line({**request, "token": self._token}))
+            elif request["to"] == "region":
+                local.write(self._token.encode() + b"\n")
             await self._relay.relay(remote, local, "compress" if request.get("packed") else "plain")
         finally:
             local.abort()

@@ -10,11 +10,19 @@ import logging
 import time
 from collections.abc import Awaitable, Callable, Sequence
 
-from aurora_mysql.cluster.fleet import api_clusters, cluster_parts, election, join
-from aurora_mysql.cluster.fleet.fleet_rpc import JoinResponse, PeerRpc, TermFields
+from aurora_mysql.cluster.fleet import api_clusters, cluster_parts, join
+from aurora_mysql.cluster.fleet.fleet_rpc import (
+    JoinRequest,
+    JoinResponse,
+    PeerRpc,
+    RegionExchange,
+    RegionRpc,
+    TermFields,
+)
 from aurora_mysql.cluster.fleet.peer_messages import PeerRequest, PeerState, describe_wrong_target
 from aurora_mysql.cluster.fleet.problem_log import ProblemLog
-from aurora_mysql.cluster.fleet.reconciler import Reconciler
+from aurora_mysql.cluster.fleet.region_monitor import RegionMonitor
+from aurora_mysql.cluster.fleet.region_requests import RegionRequests
 from aurora_mysql.cluster.fleet.reports import LeaderTerm, ReportDocument
 from aurora_mysql.cluster.fleet.roster_controller import RosterController, find_blocking_reason
 from aurora_mysql.cluster.fleet.signed_messages import SignedMessage, WrongSecretError, open_request, read_secret
@@ -22,8 +30,9 @@ from aurora_mysql.cluster.fleet.state import FleetState
 from aurora_mysql.cluster.fleet.term_store import EtcdUnavailableError
 from aurora_mysql.cluster.members.group import InstanceGroup, request_checkpoint
 from aurora_mysql.cluster.members.instance_handle import InstanceHandle
-from aurora_mysql.cluster.process.instance_rpc import CheckpointResult, InstanceRpc, WriterRpc
+from aurora_mysql.cluster.process.instance_rpc import CheckpointResult, WriterRpc
 from aurora_mysql.cluster.process.methods import Request, list_methods
+from aurora_mysql.cluster.process.region_reports import RegionsStatus
 from aurora_mysql.cluster.process.rpc import ControlError, Handlers
 from aurora_mysql.cluster.process.status_document import (
     InstanceStatus,
@@ -36,12 +45,11 @@ from aurora_mysql.cluster.process.supervisor_rpc import (
     ClusterPart,
     MachinesRpc,
     PartsByMachine,
-    RegionPromotion,
     SupervisorRpc,
 )
-from aurora_mysql.cluster.state import region_promotion
 from aurora_mysql.cluster.state.peer_list import parse_peers
 from aurora_mysql.errors import ConfigError
+from aurora_mysql.network.region_map import RegionMapDocument
 from aurora_mysql.network.roster import ZONES
 
 log = logging.getLogger(__name__)
@@ -49,9 +57,10 @@ log = logging.getLogger(__name__)
 _WRITER_METHODS = (
     *list_methods(WriterRpc),
     *(SupervisorRpc.failover, SupervisorRpc.volume, PeerRpc.join, PeerRpc.admit_peer),
-    *(MachinesRpc.invite, MachinesRpc.revoke, MachinesRpc.machine_remove, MachinesRpc.region_switch),
+    *(MachinesRpc.invite, MachinesRpc.revoke, MachinesRpc.machine_remove, PeerRpc.switch_region),
+    *(MachinesRpc.region_switch, MachinesRpc.region_promote, MachinesRpc.region_remove),
 )
-_FORWARD_TIMEOUT_S, _REGION_PROMOTE_TIMEOUT_S = 90.0, 3600.0
+_FORWARD_TIMEOUT_S = 90.0
 _ETCD_WAIT_S, _ETCD_RETRY_S = 2.0, 0.2
 
 
@@ -63,29 +72,41 @@ class FleetRequests:
         group: InstanceGroup,
         fleet: FleetState,
         roster_controller: RosterController,
-        reconciler: Reconciler,
+        regions: RegionMonitor,
+        region_requests: RegionRequests,
         make_writer: Callable[[InstanceHandle], Awaitable[None]],
     ) -> None:
         self._group, self._fleet, self._node_dir = group, fleet, fleet.node_dir
-        self._reconciler, self._make_writer = reconciler, make_writer
+        self._roster_controller, self._make_writer = roster_controller, make_writer
+        self._regions, self._region_requests = regions, region_requests
         self._problems = ProblemLog(log)
         self._handlers = Handlers(
             PeerRpc.report.bind(self._report),
             PeerRpc.checkpoint.bind(self._take_checkpoint),
             PeerRpc.take_over.bind(self._take_over),
             PeerRpc.keep_password.bind(self._save_password),
-            PeerRpc.join.bind(roster_controller.join),
-            PeerRpc.admit_peer.bind(roster_controller.join),
+            PeerRpc.join.bind(self._admit),
+            PeerRpc.admit_peer.bind(self._admit),
             PeerRpc.answer_peer.bind(self._answer_peer),
             PeerRpc.list_api_clusters.bind(self._list_api_clusters),
             PeerRpc.list_cluster_parts.bind(self._list_cluster_parts),
             MachinesRpc.cluster_parts.bind(self._fetch_cluster_parts),
             MachinesRpc.machines.bind(self.machines),
-            MachinesRpc.region_promote.bind(self._promote_region),
             MachinesRpc.invite.bind(roster_controller.create_join_token),
             MachinesRpc.revoke.bind(roster_controller.revoke),
             MachinesRpc.machine_remove.bind(roster_controller.remove),
-            MachinesRpc.region_switch.bind(roster_controller.switch),
+            MachinesRpc.regions.bind(self._describe_regions),
+            MachinesRpc.region_switch.bind(region_requests.switch),
+            MachinesRpc.region_promote.bind(region_requests.promote),
+            MachinesRpc.region_remove.bind(region_requests.remove),
+            PeerRpc.switch_region.bind(region_requests.switch),
+            PeerRpc.exchange_regions.bind(self._exchange_with_peer),
+        )
+        #: The requests of other regions.
+        self.region_handlers = Handlers(
+            RegionRpc.exchange.bind(self._exchange_with_region),
+            RegionRpc.switch.bind(self._switch_for_region),
+            RegionRpc.admit.bind(self._admit_for_region),
         )
 
     def serves(self, request: Request[object]) -> bool:
@@ -99,6 +120,29 @@ class FleetRequests:
         if self._should_forward(request):
             return await self._forward_to_writer(request)
         return await self._handlers.handle(request)
+
+    async def _exchange_with_peer(self, regions: RegionMapDocument) -> RegionExchange:
+        return self._regions.answer(regions, is_same_region=True)
+
+    async def _exchange_with_region(self, regions: RegionMapDocument) -> RegionExchange:
+        return self._regions.answer(regions, is_same_region=False)
+
+    async def _switch_for_region(self, region: str, is_forwarded: bool) -> bool:
+        return await self.handle(PeerRpc.switch_region(region=region, is_forwarded=is_forwarded))
+
+    async def _admit_for_region(self, request: JoinRequest) -> JoinResponse:
+        return await self.handle(PeerRpc.admit_peer(request=request))
+
+    async def _describe_regions(self) -> RegionsStatus | None:
+        return self._regions.describe()
+
+    async def _admit(self, request: JoinRequest) -> JoinResponse:
+        try:
+            if region := self._region_requests.find_other_region(request):
+                return await self._region_requests.admit(request, region)
+        except (KeyError, TypeError, ValueError) as error:
+            raise ControlError(f"malformed join request: {error}") from None
+        return await self._roster_controller.join(request)
 
     def _check_join_token(self, details: object) -> None:
         if not isinstance(details, dict) or not self._node_dir.roster.has_invitation(
@@ -142,8 +186,11 @@ class FleetRequests:
             "cluster_id": self._group.state.cluster_id,
             "has_writer": self._fleet.writer is not None,
             "zones": roster.kept_by.count(own.name),
-            "is_in_other_region": own.region != roster.region,
+            "is_in_other_region": own.region != roster.region,  # release 0.6 reads this
+            "region": roster.region,
         }
+        if (regions := self._regions.regions) is not None and regions.is_member:
+            state |= {"database_id": regions.database_id, "is_secondary": regions.term.region != regions.own}
         return state
 
     async def _list_api_clusters(self, address: str) -> list[str]:
@@ -184,7 +231,11 @@ class FleetRequests:
     async def _report(self, version: Sequence[int], revision: int | None = None) -> ReportDocument:
         document = await self._fleet.feed.answer(revision)
         roster = self._node_dir.roster
-        return {**document, "roster": roster.to_json()} if roster.version > tuple(version) else document
+        if roster.version <= tuple(version):
+            return document
+        if (regions := self._regions.regions) is not None:
+            document = {**document, "regions": regions.to_json()}
+        return {**document, "roster": roster.to_json()}
 
     async def merge_status(self, status: StatusDocument, *, is_routine: bool) -> StatusDocument:
         """Extend this machine's `status` to the whole cluster, using the last report of unreachable machines."""
@@ -193,7 +244,11 @@ class FleetRequests:
         for name, peer in fleet.peers.items():
             for item in () if peer.last_report is None else peer.last_report.instances:
                 is_writer = fleet.writer is not None and fleet.writer.instance == item["id"]
-                shown: InstanceStatus = {**item, "machine": name, "role": "writer" if is_writer else "reader"}
+                shown: InstanceStatus = {**item, "machine": name, "role": "reader"}
+                if not is_writer:
+                    shown.pop("is_leader", None)
+                elif not item.get("is_leader"):
+                    shown["role"] = "writer"
                 if peer.report is None:
                     shown["state"], shown["lag_ms"] = "silent", None
                 instances.append(shown)
@@ -212,6 +267,8 @@ class FleetRequests:
         problems = {self._node_dir.name: status.get("manager_problems", {}).get("", ()), **by_machine}
         if any(problems.values()):
             status["manager_problems"] = {name: found for name, found in problems.items() if found}
+        if (regions := self._regions.describe()) is not None:
+            status["regions"] = regions
         return {**status, "instances": instances, "processes": processes, "machines": await self.machines(is_routine)}
 
     async def machines(self, is_routine: bool = False) -> MachinesStatus:
@@ -290,28 +347,3 @@ class FleetRequests:
                 raise ControlError(f"{self._node_dir.name} can't take the writer's role now")
             await self._make_writer(group.members[instance])
         return fleet.claim.term, fleet.claim.machine
-
-    # -- region promotion -------------------------------------------------------------------------------------------
-
-    async def _promote_region(self, passed_on: bool = False) -> RegionPromotion:
-        """Promote this region to a standalone cluster, and return the position of its last commit."""
-        group, view, own = self._group, self._fleet.view(), self._node_dir.own_machine
-        if own.region == view.roster.region:
-            raise ControlError(f"region {own.region} is already the primary region")
-        if view.roster.is_majority(view.writer_silence_s):
-            raise ControlError(f"region {view.roster.region} is reachable: use `aurora-mysql region switch` instead")
-        standalone = view.roster.detach_region(own)
-        best = election.best_candidate(election.ElectionView(view.own, standalone, view.reports, {}, view.claim, 0.0))
-        if best is None or (passed_on and best[0] != own.name):
-            raise ControlError(f"no reader of region {own.region} is ready; try again")
-        if best[0] != own.name:
-            request = MachinesRpc.region_promote(passed_on=True)
-            return await self._fleet.peers[best[0]].call(request, _REGION_PROMOTE_TIMEOUT_S)
-        async with group.exclusive():
-            control = group.members[best[1]].control
-            if control is None:
-                raise ControlError(f"{best[1]} has exited; try again")
-            await asyncio.to_thread(region_promotion.begin, group.directory)
-            answer = await control.call(InstanceRpc.found_volume(), timeout_s=_REGION_PROMOTE_TIMEOUT_S)
-            await self._reconciler.switch_volume(standalone, best[1], answer["lsn"])
-        return {**answer, "region": own.region}

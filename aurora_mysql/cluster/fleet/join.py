@@ -10,9 +10,11 @@ import base64
 import dataclasses
 import hashlib
 import ipaddress
+import itertools
 import json
 import socket
 import ssl
+import time
 from collections.abc import Collection
 from dataclasses import dataclass
 
@@ -43,10 +45,13 @@ DEFAULT_REGION = "main"
 #: A token carries its gateway's IP address or, with the second prefix, its host name.
 _PREFIX, _NAMED_PREFIX = "amj1-", "amj2-"
 _TIMEOUT_S = 30.0
+#: A refusal with this text is repeated for a while, because the region's first machine may be starting.
+NOT_READY = "is not ready for more machines"
+_REGION_WAIT_S, _RETRY_S = 120.0, 0.5
 #: Files that are identical on all machines, so that clients can't notice which machine serves them.
 SHARED_FILES = (
     *("admin-password", "server.pem", "login-key.pem", "run/token", "machine/authority.*"),
-    *("machine/peers/*.pem", "volume/az-*/keyrings/*.json", "volume/az-*/copies.json"),
+    *("machine/regions.json", "machine/peers/*.pem", "volume/az-*/keyrings/*.json", "volume/az-*/copies.json"),
     REPLACED_KEYS_FILE,
     EARLIER_BACKUPS_FILE,
     "managed/security_groups",  # the new machine must not be open until its manager has the rules
@@ -61,6 +66,18 @@ class NodeOptions:
     name: str = ""
     zone: str = ""
     region: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Admission:
+    """The cluster's answer to a machine with the private key `key`."""
+
+    response: JoinResponse
+    key: str = dataclasses.field(repr=False)
+
+    @property
+    def founds_region(self) -> bool:
+        return "founding" in self.response
 
 
 @dataclass(frozen=True, slots=True)
@@ -143,7 +160,22 @@ def join(config: ClusterConfig, directory: DataDir, token: Token, own: NodeOptio
         ConfigError: the cluster is unreachable or rejects the request.
     """
     check_no_manager_state(directory)
-    key = certificates.new_key()
+    admission = request_admission(config, token, own)
+    return install_response(config, directory, admission.response, admission.key)
+
+
+def request_admission(config: ClusterConfig, token: Token, own: NodeOptions) -> Admission:
+    """Ask the token's cluster to admit this machine. Raises like :func:`join`."""
+    key, deadline_s = certificates.new_key(), time.monotonic() + _REGION_WAIT_S
+    while isinstance(answer := _ask(config, token, own, key), str):
+        if NOT_READY not in answer or time.monotonic() > deadline_s:
+            raise ConfigError(f"the cluster refused the join request: {answer}")
+        time.sleep(_RETRY_S)
+    return Admission(answer, key)
+
+
+def _ask(config: ClusterConfig, token: Token, own: NodeOptions, key: str) -> JoinResponse | str:
+    """Return the cluster's answer, or the reason for its refusal."""
     context = create_unverified_context()  # the token pins the certificate instead
     try:
         gateway = resolve(token.address, _TIMEOUT_S), token.port
@@ -159,9 +191,8 @@ def join(config: ClusterConfig, directory: DataDir, token: Token, own: NodeOptio
     except (OSError, ValueError) as error:
         where = format_endpoint(token.address, token.port)
         raise ConfigError(f"no answer from the cluster at {where}: {describe_error(error)}") from None
-    if "refused" in received:
-        raise ConfigError(f"the cluster refused the join request: {received['refused']}")
-    return install_response(config, directory, received, key)
+    answer: JoinResponse | str = received.get("refused", received)
+    return answer
 
 
 def check_no_manager_state(directory: DataDir) -> None:
@@ -237,28 +268,24 @@ def enroll_machine(
     roster = node_dir.roster
     if request["cluster"] != state.name:
         raise ConfigError(f"it is named {state.name!r}, the configuration is for {request['cluster']!r}")
-    if not set(request["versions"]) & set(PROTOCOL_VERSIONS):
-        raise ConfigError("it runs an incompatible release")
-    if "formats" not in request:
-        raise ConfigError(f"it needs release {PREVIOUS_RELEASE} or later on the joining machine")
-    if missing := state.formats.required.difference(request["formats"]):
-        raise ConfigError(f"it needs release {find_oldest_release(missing)} or later on the joining machine")
-    taken = {roster.founder, *(machine.name for machine in roster.machines)}
-    numbered = (f"machine-{number}" for number in range(2, len(taken) + 3))
-    name, zone, region, address = request["name"], request["zone"], request["region"], request["address"]
+    check_release(request, state)
+    taken, regions = {roster.founder, *(machine.name for machine in roster.machines)}, node_dir.regions
+    name, zone, region, address = request["name"], request["zone"], roster.region, request["address"]
     if (old := find_predecessor(roster, address, int(request["port"]), lost)) is not None:
-        name, zone, region = name or ("" if old.leaving else old.name), zone or old.zone, region or old.region
+        name, zone = name or ("" if old.leaving else old.name), zone or old.zone
     if (position := request.get("position")) is not None:
         default_name, default_zone = choose_defaults(position)
         name = name or ("" if default_name in taken else default_name)
         zone = zone or default_zone
-        if position >= len(ZONES) and (region or roster.region) == roster.region:
+        # A list that all regions share has the zones of only the first one at its start.
+        if position >= len(ZONES) and (regions is None or regions.first_region == region):
             check_zone_has_machine(roster, zone)
-    name, region = name or next(one for one in numbered if one not in taken), region or roster.region
+    elsewhere = () if regions is None else (machine.name for other in regions.others for machine in other.machines)
+    name = name or choose_free_name({*taken, *elsewhere})
     zone = zone or roster.emptiest_zone(region)
     check_names(name, region, zone)
-    gets_zone = old in roster.zone_owners() or (region == roster.region and roster.preferred_owner(zone).zone != zone)
-    if configured := request.get("chunk_store"):
+    gets_zone = old in roster.zone_owners() or roster.preferred_owner(zone).zone != zone
+    if (configured := request.get("chunk_store")) and not (regions and regions.is_other_bucket(_identify(configured))):
         medium = state.medium if state.medium.url else read_moved_backend(node_dir.directory.parent / "volume")
         # Only the machines that store a zone know of a move to a bucket.
         if medium.url or (gets_zone and node_dir.name in roster.kept_by):
@@ -269,6 +296,24 @@ def enroll_machine(
     return Machine(
         name, address, int(request["port"]), zone, region, certificates.fingerprint(certificate)
     ), certificate
+
+
+def check_release(request: JoinRequest, state: ClusterState) -> None:
+    """Raise ConfigError unless the joining machine's release can work with the cluster."""
+    if not set(request["versions"]) & set(PROTOCOL_VERSIONS):
+        raise ConfigError("it runs an incompatible release")
+    if "formats" not in request:
+        raise ConfigError(f"it needs release {PREVIOUS_RELEASE} or later on the joining machine")
+    if missing := state.formats.required.difference(request["formats"]):
+        raise ConfigError(f"it needs release {find_oldest_release(missing)} or later on the joining machine")
+
+
+def choose_free_name(taken: Collection[str]) -> str:
+    return next(name for number in itertools.count(2) if (name := f"machine-{number}") not in taken)
+
+
+def _identify(configured: dict[str, str | bool]) -> str:
+    return ChunkBackend(str(configured["url"]), str(configured["endpoint"])).identity
 
 
 def _check_chunk_store(medium: ChunkBackend, configured: dict[str, str | bool]) -> None:
@@ -284,7 +329,6 @@ def build_join_response(
     directory: DataDir, state: ClusterState, roster: Roster, name: str, certificate: str
 ) -> JoinResponse:
     """Build the response that :func:`join` receives."""
-    paths = [path for pattern in SHARED_FILES for path in directory.root.glob(pattern)]
     return {
         "name": name,
         "certificate": certificate,
@@ -293,5 +337,11 @@ def build_join_response(
         "medium": (state.medium if state.medium.url else directory.load().medium).to_json(),  # it may have moved
         "root_key_id": state.root_key_id,
         "formats": state.formats.to_json(),
-        "files": {str(path.relative_to(directory.root)): path.read_text() for path in paths},
+        "files": read_files(directory, SHARED_FILES),
     }
+
+
+def read_files(directory: DataDir, patterns: Collection[str]) -> dict[str, str]:
+    """Return the contents of the matching files, by their paths in the data directory."""
+    paths = [path for pattern in patterns for path in directory.root.glob(pattern)]
+    return {str(path.relative_to(directory.root)): path.read_text() for path in paths}

@@ -30,7 +30,9 @@ class PeerState(TypedDict):
     Attributes:
         peers: its list of peers.
         incarnation: only before it is a member. The value changes whenever the phase may have changed.
-        cluster_id, has_writer, zones, is_in_other_region: only from a member. It stores `zones` zones.
+        cluster_id, has_writer, zones, region: only from a member. It stores `zones` zones.
+        database_id, is_secondary: only from a member of a global database.
+        is_in_other_region: it is in the second region of release 0.6, which is not converted yet.
     """
 
     phase: Phase
@@ -39,6 +41,9 @@ class PeerState(TypedDict):
     cluster_id: NotRequired[str]
     has_writer: NotRequired[bool]
     zones: NotRequired[int]
+    region: NotRequired[str]
+    database_id: NotRequired[str]
+    is_secondary: NotRequired[bool]
     is_in_other_region: NotRequired[bool]
 
 

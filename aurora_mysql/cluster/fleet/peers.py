@@ -11,13 +11,14 @@ from collections.abc import Callable, Mapping
 from aurora_mysql.cluster.fleet.fleet_rpc import PeerRpc
 from aurora_mysql.cluster.fleet.report_feed import MAX_HOLD_S
 from aurora_mysql.cluster.fleet.reports import Progress, Report, ReportDocument
-from aurora_mysql.cluster.fleet.tunnels import RefusedError, open_tunnel
+from aurora_mysql.cluster.fleet.tunnels import Refusal, RefusedError, open_tunnel
 from aurora_mysql.cluster.process.methods import Request
 from aurora_mysql.cluster.process.rpc import ControlClient, ControlError
 from aurora_mysql.cluster.state.process_versions import PREVIOUS_RELEASE, is_too_old
 from aurora_mysql.network.addresses import listen_address
 from aurora_mysql.network.error_text import describe_error
 from aurora_mysql.network.node_directory import NodeDirectory
+from aurora_mysql.network.region_map import RegionMap
 from aurora_mysql.network.roster import Machine, Roster
 
 log = logging.getLogger(__name__)
@@ -54,6 +55,7 @@ class Peer:
         self._last_report: Report | None = None
         #: The progress that has arrived since `_last_report` was last read.
         self._progress: Mapping[str, Progress] = {}
+        self.on_regions: Callable[[RegionMap], None] = lambda _: None
         self.is_late = True
         self.error = "no contact yet"
         self._task = asyncio.create_task(self._run(), name=f"peer-{machine.name}")
@@ -89,8 +91,8 @@ class Peer:
                     log.warning("%s does not answer: %s", self._machine.name, describe_error(error))
                 self.error = describe_error(error)
                 self._mark_late()
-                if isinstance(error, RefusedError) and "roster" in error.answer:
-                    self._on_change(Roster.from_json(error.answer["roster"]))
+                if isinstance(error, RefusedError):
+                    self._note_membership(error.answer)
             except Exception:
                 log.exception("polling %s failed", self._machine.name)
             await asyncio.sleep(_RETRY_INTERVAL_S)
@@ -141,7 +143,12 @@ class Peer:
         self.error = ""
         self.is_late = time.monotonic() - self._last_seen_s > _LATE_S
         if has_changed or self.is_late:
-            self._on_change(Roster.from_json(answer["roster"]) if "roster" in answer else None)
+            self._note_membership(answer)
+
+    def _note_membership(self, answer: ReportDocument | Refusal) -> None:
+        if "regions" in answer:  # first, because it tells a machine that has left the roster from a removed one
+            self.on_regions(RegionMap.from_json(answer["regions"]))
+        self._on_change(Roster.from_json(answer["roster"]) if "roster" in answer else None)
 
     def _mark_late(self) -> None:
         if not self.is_late:

@@ -1,4 +1,4 @@
-"""Bring this machine in line with the roster: move the writer, kill a stale one, or switch to a new volume."""
+"""Bring this machine in line with the roster: move the writer, or kill a stale one."""
 
 from __future__ import annotations
 
@@ -8,19 +8,13 @@ import logging
 import time
 from collections.abc import Awaitable, Callable
 
-from aurora_mysql.cluster.fleet import election
+from aurora_mysql.cluster.fleet import election, region_split
+from aurora_mysql.cluster.fleet.region_monitor import RegionMonitor
 from aurora_mysql.cluster.fleet.roster_controller import RosterController
-from aurora_mysql.cluster.fleet.sidecars import Sidecar
 from aurora_mysql.cluster.fleet.state import FleetState
 from aurora_mysql.cluster.members.group import InstanceGroup
+from aurora_mysql.cluster.members.instance_handle import InstanceHandle
 from aurora_mysql.cluster.process.rpc import ControlError
-from aurora_mysql.cluster.state import region_promotion
-from aurora_mysql.cluster.state.earlier_backups import record_earlier_backups
-from aurora_mysql.network.roster import Roster
-from aurora_mysql.storage.checkpoints.backend import ChunkBackend
-from aurora_mysql.util import path_checks
-from aurora_mysql.util.lsn import ZERO_LSN, Lsn
-from replicas.unusable import mark_unusable
 
 log = logging.getLogger(__name__)
 
@@ -32,22 +26,31 @@ class Reconciler:
     """Reconciles one machine. The caller of every method holds the supervisor's lock."""
 
     def __init__(
-        self, group: InstanceGroup, fleet: FleetState, roster_controller: RosterController, storage: Sidecar
+        self, group: InstanceGroup, fleet: FleetState, roster_controller: RosterController, regions: RegionMonitor
     ) -> None:
         self._group, self._fleet, self._node_dir = group, fleet, fleet.node_dir
-        self._roster_controller, self._storage = roster_controller, storage
+        self._roster_controller, self._regions = roster_controller, regions
+        self._database_id = self._find_database_id()
         self._retry_s = 0.0
 
     async def reconcile(self, fail_over: Callable[[str | None], Awaitable[object]]) -> None:
         fleet, writer, own = self._fleet, self._group.writer(), self._node_dir.own_machine
-        if fleet.pending_roster is not None:
-            await self.switch_volume(fleet.pending_roster)
+        if (database_id := self._find_database_id()) != self._database_id:
+            log.info("this region has become an independent cluster; restarting its instances")
+            self._database_id = database_id
+            await self._group.stop_instances()
+            self._group.start_instances()
+        elif writer is not None and writer.process is not None and self._is_deposed(writer):
+            log.warning("another region has become the primary; killing the writer %s", writer.id)
+            writer.is_writer = False
+            writer.process.kill()
         elif writer is not None and writer.epoch < self._group.epoch and writer.process is not None:
             log.warning("%s is a writer of an older epoch; killing it", writer.id)
             writer.is_writer = False
             writer.process.kill()
         elif writer is not None:
             self._roster_controller.advance()
+            self._convert_regions()
             roster = self._node_dir.roster
             is_due = (
                 own not in (*roster.eligible_machines(), *roster.zone_owners()) and self._roster_controller.is_placed()
@@ -59,6 +62,23 @@ class Reconciler:
                 except ControlError as error:
                     log.info("the writer must move off this machine, but can't yet: %s", error)
                     self._retry_s = time.monotonic() + _RETRY_S
+
+    def _find_database_id(self) -> str:
+        return self._node_dir.find_database_id() or self._group.state.cluster_id
+
+    def _is_deposed(self, writer: InstanceHandle) -> bool:
+        """Return whether the map has a later term than the writer's log, or no longer has its region."""
+        regions, report = self._regions.regions, writer.heartbeat.get("region")
+        # The report has the state and the term of one moment, unlike the handle's role.
+        return bool(regions and report and report["state"] == "writing" and not regions.may_write(report["term"]))
+
+    def _convert_regions(self) -> None:
+        try:
+            if names := self._roster_controller.list_convertible():
+                self._regions.save(region_split.add_regions(self._regions.begin_map(), self._node_dir.roster))
+                self._roster_controller.remove_converted(names)
+        except OSError as error:  # the next pass tries again
+            log.debug("the second region can't be converted yet: %s", error)
 
     async def hand_over_before_stop(self, fail_over: Callable[[str | None], Awaitable[object]]) -> None:
         """Move the writer to another machine, so that the others need not wait for a timeout to notice the stop."""
@@ -76,27 +96,3 @@ class Reconciler:
         if writer.is_stepping_down:
             with contextlib.suppress(TimeoutError):  # the shutdown that follows kills it
                 await asyncio.wait_for(process.exited.wait(), _HANDOVER_TIMEOUT_S)
-
-    async def switch_volume(self, roster: Roster, source: str = "", lsn: Lsn = ZERO_LSN) -> None:
-        """Restart the instances on the new volume of `roster`.
-
-        `source` names the local instance whose checkpoint at `lsn` seeds that volume; it is empty on the other
-        machines.
-        """
-        group, directory = self._group, self._group.directory
-        await group.stop_instances()
-        if source:
-            await asyncio.to_thread(region_promotion.add_copies, directory, group.state.cluster_id, lsn)
-        else:
-            await asyncio.to_thread(region_promotion.begin, directory)
-        for name in group.members:
-            if path_checks.exists(directory.instance(name)):
-                mark_unusable(directory.instance(name), "the volume was recreated")
-        await asyncio.to_thread(region_promotion.finish, directory)
-        await asyncio.to_thread(record_earlier_backups, directory, group.state.medium.url)
-        group.state.medium = ChunkBackend()  # any object store belongs to the old region
-        directory.save(group.state)
-        self._node_dir.save(self._node_dir.name, roster)
-        self._fleet.pending_roster = None
-        await self._storage.kill()  # the next tick restarts it
-        group.start_instances()

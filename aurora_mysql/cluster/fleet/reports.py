@@ -10,6 +10,7 @@ from typing import Any, TypedDict
 from aurora_mysql.cluster.members.failover import Candidate
 from aurora_mysql.cluster.process.status_document import InstanceStatus, ProcessStatus
 from aurora_mysql.cluster.state.format_activation import MachineFormats
+from aurora_mysql.network.region_map import RegionMapDocument
 from aurora_mysql.network.roster import RosterDocument
 from aurora_mysql.storage.quorum.membership import LayoutDocument
 from aurora_mysql.util.formats import FormatState
@@ -37,7 +38,7 @@ class ReportDocument(TypedDict, total=False):
     """A :class:`Report` as it is sent. An answer has either the report's fields or `progress`.
 
     Attributes:
-        roster: sent only if it is new.
+        roster, regions: sent only if the roster is new.
         revision: changes with the report, apart from its progress. It is valid on this connection only.
         held_s: how long the request has waited for a change.
         progress: by instance id. It replaces all the report's fields if the caller has this revision.
@@ -68,6 +69,7 @@ class ReportDocument(TypedDict, total=False):
     is_deleted: bool
     manager_problems: Sequence[str]
     roster: RosterDocument
+    regions: RegionMapDocument
     revision: int
     held_s: float
     progress: Mapping[str, Progress]

@@ -6,7 +6,7 @@ import asyncio
 import logging
 import secrets
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 
 from aurora_mysql.cluster.fleet import admission, api_clusters, cluster_parts, election, etcd
 from aurora_mysql.cluster.fleet import join as joining
@@ -24,6 +24,7 @@ from aurora_mysql.cluster.state.manager_dir import ManagerDir
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.network.roster import ZONES, Roster
+from aurora_mysql.util.formats import Format
 
 log = logging.getLogger(__name__)
 
@@ -103,6 +104,19 @@ class RosterController:
             self._problems.clear("move")
         except OSError as error:  # the next tick tries again
             self._problems.report("move", logging.WARNING, "a zone's move can't continue: %s", error)
+
+    def remove_converted(self, names: Collection[str]) -> None:
+        """Remove machines that have become a region of their own. Raises OSError."""
+        self._publish(self._node_dir.roster.without(names))
+
+    def list_convertible(self) -> list[str]:
+        """Return the machines of other regions in the roster of release 0.6, once nothing needs them there."""
+        roster = self._node_dir.roster
+        names = [machine.name for machine in roster.list_unconverted()]
+        is_ready = (
+            names and Format.REGIONS in self._group.state.formats.active and roster.is_settled and self.is_placed()
+        )
+        return names if is_ready and not self._is_still_needed(set(names)) else []
 
     def _is_still_needed(self, machines: set[str]) -> bool:
         """Return whether a cluster of the API still has one of the machines. A removal would stop its copies there."""
@@ -203,14 +217,14 @@ class RosterController:
             machine, certificate = joining.enroll_machine(self._node_dir, group.state, request, lost)
         except (KeyError, TypeError, ValueError) as error:
             raise ControlError(f"malformed join request: {error}") from None
-        if len(self._fleet.regions()) > MAX_READERS and view.roster.find(machine.name) is None:
+        if len(self._fleet.list_instances()) > MAX_READERS and view.roster.find(machine.name) is None:
             raise ControlError(f"a cluster has at most {MAX_READERS} readers")
         await self._change(lambda roster: admission.admit(roster, machine, lost))
         return joining.build_join_response(
             group.directory, group.state, self._node_dir.roster, machine.name, certificate
         )
 
-    def _check_managed_clusters(self, leaving: str = "") -> None:
+    def _check_managed_clusters(self, leaving: str) -> None:
         """Raise ControlError unless the manager's clusters can move their copies along with this one's."""
         staying = {machine.name for machine in self._node_dir.roster.eligible_machines()}
         stopped, moving = [], []
@@ -230,9 +244,4 @@ class RosterController:
     async def remove(self, name: str) -> bool:
         self._check_managed_clusters(name)
         await self._change(lambda roster: roster.mark_leaving(name))
-        return True
-
-    async def switch(self, region: str) -> bool:
-        self._check_managed_clusters()
-        await self._change(lambda roster: roster.switch_region(region))
         return True

@@ -9,7 +9,7 @@ import math
 import time
 
 import aurora_mysql
-from aurora_mysql.cluster.fleet import election, etcd, quarantine
+from aurora_mysql.cluster.fleet import election, etcd, quarantine, region_split
 from aurora_mysql.cluster.fleet.election import ElectionView, Writer
 from aurora_mysql.cluster.fleet.etcd_monitor import EtcdMonitor
 from aurora_mysql.cluster.fleet.peers import Peer
@@ -24,6 +24,7 @@ from aurora_mysql.cluster.state.format_activation import MachineFormats, find_re
 from aurora_mysql.cluster.state.manager_problems import read_manager_problems
 from aurora_mysql.errors import StorageError
 from aurora_mysql.network.node_directory import NodeDirectory
+from aurora_mysql.network.region_map import RegionMap
 from aurora_mysql.network.roster import Roster
 from aurora_mysql.storage.io.ballast import has_free_space
 from aurora_mysql.storage.quorum.layout import default_layout
@@ -59,7 +60,7 @@ class FleetState:
     Attributes:
         writer: the current writer, if this machine can reach it.
         is_changing_writer: this machine is promoting an instance or handing over the writer role.
-        pending_roster: the roster of a recreated volume, until this machine has switched to it.
+        is_splitting: this machine is about to restart in a region of its own (region_split.py).
         is_removed: this machine was removed from the cluster.
         changed: set when a machine's report has changed, or a sidecar has exited.
     """
@@ -74,7 +75,7 @@ class FleetState:
         self._peer_certificates: dict[str, str] = {}
         self.writer: Writer | None = None
         self.is_changing_writer = False
-        self.pending_roster: Roster | None = None
+        self.is_splitting = False
         self._claim_path = self.node_dir.directory / _CLAIM_FILE
         self.claim = read_claim(self.node_dir)
         self._claimed_s, self._vacant_since_s = time.monotonic(), math.inf
@@ -151,6 +152,7 @@ class FleetState:
             self.peers[name] = Peer(
                 self.node_dir, others[name], self._directory.token(), self._on_peer_change, self._silence_s
             )
+            self.peers[name].on_regions = self._on_peer_regions
             self._peer_certificates[name] = others[name].certificate
 
     # -- cluster state --------------------------------------------------------------------------------------------
@@ -239,14 +241,19 @@ class FleetState:
         claim_age_s = time.monotonic() - self._claimed_s
         return ElectionView(self.node_dir.name, roster, reports, unheard_s, self.claim, claim_age_s, self._silence_s)
 
+    def _on_peer_regions(self, regions: RegionMap) -> None:
+        if not self.is_splitting and region_split.try_begin(self.node_dir, regions):
+            self.is_splitting = True
+            self.note_change()
+
     def _on_peer_change(self, roster: Roster | None) -> None:
         own = self.node_dir.roster
-        if roster is not None and roster.version > own.version:
-            if roster.find_by_certificate(self.node_dir.own_machine.certificate) is None:
+        if roster is not None and roster.version > own.version and not self.is_splitting:
+            certificate = self.node_dir.own_machine.certificate
+            # Only release 0.6 keeps other machines in a recreated volume's roster, after it has promoted their region.
+            if roster.find_by_certificate(certificate) is None or roster.version[0] != own.version[0]:
                 self.is_removed = True
-                self.node_dir.mark_removed(has_expired=self.node_dir.own_machine.certificate in roster.expired)
-            elif roster.version[0] != own.version[0]:
-                self.pending_roster = roster
+                self.node_dir.mark_removed(has_expired=certificate in roster.expired)
             else:
                 self.node_dir.save(self.node_dir.name, roster)
                 self.feed.publish_soon()
@@ -332,12 +339,14 @@ class FleetState:
         best = election.best_candidate(self.view())
         return None if best is None else best[1]
 
-    def regions(self) -> dict[str, str]:
-        """Return the region of every known instance, by instance id."""
+    def list_instances(self) -> list[str]:
+        """Return the ids of all known instances, in the order of the roster."""
         ids = {
             name: [item["id"] for item in peer.last_report.instances]
             for name, peer in self.peers.items()
             if peer.last_report
         }
         ids[self.node_dir.name] = list(self._group.members)
-        return {one: machine.region for machine in self.node_dir.roster.machines for one in ids.get(machine.name, ())}
+        return list(
+            dict.fromkeys(one for machine in self.node_dir.roster.machines for one in ids.get(machine.name, ()))
+        )

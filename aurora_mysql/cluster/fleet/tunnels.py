@@ -17,6 +17,7 @@ from aurora_mysql.cluster.fleet.signed_messages import SignedMessage
 from aurora_mysql.network.certificates import fingerprint
 from aurora_mysql.network.detachable_streams import MachineStream
 from aurora_mysql.network.node_directory import PROTOCOL_VERSIONS, NodeDirectory, tune_socket
+from aurora_mysql.network.region_map import RegionMapDocument
 from aurora_mysql.network.roster import Machine, RosterDocument
 from aurora_mysql.util.formats import READABLE_FORMATS
 from aurora_mysql.util.tcp_server import MAX_LINE_BYTES
@@ -25,16 +26,19 @@ StreamPair = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 HEADER_TIMEOUT_S = 5.0
 _OPEN_TIMEOUT_S = 1.0
+#: Opening a tunnel takes three round trips, which between regions can take 300 ms each.
+REGION_OPEN_TIMEOUT_S = 2.0
 
 
 class TunnelHeader(TypedDict, total=False):
     """The first line of a tunnel. Gateways pass on the keys that they don't know.
 
     Attributes:
-        to: the target: "supervisor", "manager", "writer", "reader", "redo", "join" or "peer".
+        to: the target: "supervisor", "manager", "writer", "reader", "redo", "join" or "peer". From another region it is
+            "writer", "region" for the supervisor, or "region_log" for the leader.
         address: the IP address at which the sender listens.
         formats: the formats that the sender can read.
-        packed: the redo is compressed.
+        packed: the answers are compressed.
         client, own, port: the client's address, whether it is on the gateway's machine, and the port that it dialled.
         listener: the address of the custom endpoint, if the client has dialled one.
         token, machine: only in a link from a local process: the cluster's token, and the machine to reach.
@@ -60,10 +64,11 @@ class TunnelHeader(TypedDict, total=False):
 
 
 class Refusal(TypedDict):
-    """A gateway's reason for rejecting a tunnel. A machine that is not a member also gets the roster."""
+    """A gateway's reason for rejecting a tunnel. A machine that is not a member gets the roster or the map."""
 
     refused: str
     roster: NotRequired[RosterDocument]
+    regions: NotRequired[RegionMapDocument]
 
 
 class RefusedError(OSError):
@@ -111,7 +116,8 @@ async def open_tunnel(
 
 async def open_relayed_tunnel(node_dir: NodeDirectory, machine: Machine, header: TunnelHeader) -> MachineStream:
     """Open a tunnel that the core can take over. Raises OSError."""
-    async with _connect(node_dir, machine, None, _OPEN_TIMEOUT_S) as (reader, writer):
+    timeout_s = _OPEN_TIMEOUT_S if machine.region == node_dir.own_machine.region else REGION_OPEN_TIMEOUT_S
+    async with _connect(node_dir, machine, None, timeout_s) as (reader, writer):
         stream = MachineStream(reader, writer, node_dir.tls.connect())
         _check_server(node_dir, machine, await stream.shake_hands())
         stream.write(_encode_header(header))

@@ -39,6 +39,8 @@ class ClientAccess:
         assert receiver is not None and warm_up is not None
         settled_vdl = instance.volume_reader.recoverable_vdl
         await wait_until_caught_up(engine, receiver, settled_vdl, instance.config.writer_wait_s)
+        while instance.regions is not None and not (engine.is_writer or engine.visible_lsn):
+            await asyncio.sleep(_RETRY_S)  # a new region has nothing to serve until its seed is complete
         engine.row_store.mark_current()
         warm_up.mark_current()
         async with self._role_lock:

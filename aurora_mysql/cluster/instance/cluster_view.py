@@ -26,6 +26,9 @@ from replicas import topology
 
 log = logging.getLogger(__name__)
 
+#: If the supervisor has not described the regions for longer than this, their lag grows with that time.
+_FRESH_S = 1.5
+
 
 class InstanceView:
     """Implements ClusterView over one instance."""
@@ -35,7 +38,7 @@ class InstanceView:
     ) -> None:
         self._instance, self._role, self._multi_node, self._backtracks = instance, role, multi_node, backtracks
         self._id = instance.spec.id
-        self.cluster_id = instance.state.cluster_id
+        self.cluster_id = instance.state.cluster_id if instance.regions is None else instance.regions.database_id
         self.hostname = socket.gethostname()
         self.port = instance.spec.port
         self.started_s = time.time()
@@ -74,20 +77,24 @@ class InstanceView:
         own = ReplicaStatus(self._id, receiver.session_id, instance.cpu.percent(), lag_ms, now_us)
         return topology.with_own_row(rows, own)
 
-    def regional_status(self) -> Sequence[RegionalStatus]:
-        instance, regions = self._instance, self._multi_node.regions
-        if len(set(regions.values())) < 2 or instance.receiver is None:
+    def list_regions(self) -> Sequence[RegionalStatus]:
+        if (news := self._instance.region_news) is None or len(news.status["list"]) < 2:
             return []
-        lsns, vdl = dict(instance.receiver.progress), max(instance.lag.vdl, instance.engine.visible_lsn)
-        if self._role.stream is not None:
-            lsns = {name: follower.visible_lsn for name, follower in self._role.stream.followers.items()}
-        lsns[self._id] = instance.engine.visible_lsn
-        rows = [row for row in self._list_statuses() if row.server_id in regions]
+        age_s = time.monotonic() - news.received_s
+        measured_us, added_ms = round((time.time() - age_s) * 1e6), age_s * 1000 * (age_s > _FRESH_S)
         return [
             RegionalStatus(
-                self._replace_id(row), regions[row.server_id], lsns.get(row.server_id, ZERO_LSN) if row.lag_ms else vdl
+                region["name"],
+                region["role"] == "primary",
+                region["lsn"],
+                None if region["lag_ms"] is None else region["lag_ms"] + added_ms,
+                measured_us,
+                [
+                    (ReplicaStatus(name, session_id, 0.0, lag_ms, measured_us, view_lsn), lsn)
+                    for name, session_id, lsn, view_lsn, lag_ms in region["instances"]
+                ],
             )
-            for row in rows
+            for region in news.status["list"]
         ]
 
     def status_counters(self) -> Mapping[str, int | float]:
@@ -116,13 +123,15 @@ class InstanceView:
         term, relief = self._role.term, self._role.space_reclaimer
         if volume is None or term is None:
             return None
-        return {
+        document: VolumeDocument = {
             **volume_document(volume.status(patience_s), chunks),
             "passes": term.estimate_passes(),
             "disk": relief.document() if relief else {},
             "archive": term.backup.status().to_json(),
-            "clock": term.clock.report(),
         }
+        if term.clock is not None:
+            document["clock"] = term.clock.report()
+        return document
 
     def crash(self) -> None:
         log.error("ALTER SYSTEM CRASH: killing this instance")

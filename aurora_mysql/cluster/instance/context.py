@@ -8,12 +8,13 @@ import os
 import time
 from collections.abc import Iterator, Mapping
 from functools import partial
-from typing import Literal, NoReturn
+from typing import Literal, NamedTuple, NoReturn
 
 from aurora_mysql.backup.archived_redo import read_with_archive
 from aurora_mysql.backup.lineage import is_foreign_checkpoint
 from aurora_mysql.cluster.instance.gc_tuning import GarbageCollector
 from aurora_mysql.cluster.instance.idleness import Idleness
+from aurora_mysql.cluster.process.region_reports import RegionsStatus
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.process.stall_detector import StallDetector
 from aurora_mysql.cluster.state.config import ClusterConfig
@@ -65,6 +66,14 @@ EXIT_FAILED = 4
 Phase = Literal["starting", "available", "promoting", "stopping"]
 
 
+class RegionNews(NamedTuple):
+    """The supervisor's last description of the regions, when it came, and the gateway's port that leads to them."""
+
+    status: RegionsStatus
+    received_s: float
+    link_port: int
+
+
 class CpuMeter:
     """Measures this process's CPU use in percent of one core, over intervals of at least half a second."""
 
@@ -108,6 +117,9 @@ class InstanceContext:
         self.members: list[str] = [spec.id for spec in self.state.members]
         self.locator = get_locator(directory.root)
         self.locator.set_heartbeat_timeout(config.machine_silence_s)
+        #: The map of the global database as it was last read, or None if the cluster is not part of one.
+        self.regions = self.locator.node_dir.regions
+        self.region_news: RegionNews | None = None
         self.set_aside = SetAsideFiles(directory.instance(instance_id))
         self.cpu = CpuMeter()
         self.lag = LagMeter()
@@ -148,6 +160,11 @@ class InstanceContext:
     @property
     def is_writer(self) -> bool:
         return self.started_engine is not None and self.started_engine.is_writer
+
+    @property
+    def may_write(self) -> bool:
+        """False while this instance's log and the map make its region a secondary."""
+        return self.regions is None or self.regions.may_write(self.engine.catalog.primary_term)
 
     @property
     def status(self) -> Phase:
@@ -193,9 +210,10 @@ class InstanceContext:
         """Return the LSN below which redo exceeds `redo_limit_bytes`, or 0 if the limit is not reached."""
         return log_floor_lsn(self.volume_reader.segment_sizes(), self.config.redo_limit_bytes)
 
-    async def find_binlog_floor(self) -> Lsn | None:
-        """Return the oldest LSN to keep for the binary log, within `redo_limit_bytes`, or None if the log is off."""
-        needed_lsn = None if self.replication is None else self.replication.binlog.needed_lsn
+    async def find_floor(self, region_lsn: Lsn | None) -> Lsn | None:
+        """Return the oldest LSN to keep for the binary log and for `region_lsn`, within `redo_limit_bytes`, or None."""
+        binlog_lsn = None if self.replication is None else self.replication.binlog.needed_lsn
+        needed_lsn = min((lsn for lsn in (binlog_lsn, region_lsn) if lsn is not None), default=None)
         return None if needed_lsn is None else max(needed_lsn, await asyncio.to_thread(self._log_floor))
 
     def read_redo(self, from_lsn: Lsn, to_lsn: Lsn) -> Iterator[Record]:

@@ -92,7 +92,7 @@ class DiskSpaceReclaimer:
         checkpoints = (await asyncio.to_thread(store.summarize))[:MIN_CHECKPOINTS]
         if len(checkpoints) >= MIN_CHECKPOINTS and checkpoints[-1].lsn >= changed_lsn:
             return False
-        if checkpoints and checkpoints[0].lsn == engine.visible_lsn:
+        if checkpoints and checkpoints[0].lsn == engine.visible_lsn and engine.is_writer:
             # Checkpoints are named by their LSN, so the second one needs a commit after the first.
             await engine.commit_log.commit(Commit())
         await self._term.reserve.measure()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import random
+import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Unpack
@@ -13,7 +14,7 @@ from aurora_mysql.cluster.instance import activity
 from aurora_mysql.cluster.instance.backtrack import BacktrackRunner
 from aurora_mysql.cluster.instance.client_access import ClientAccess
 from aurora_mysql.cluster.instance.cluster_view import InstanceView
-from aurora_mysql.cluster.instance.context import InstanceContext
+from aurora_mysql.cluster.instance.context import InstanceContext, RegionNews
 from aurora_mysql.cluster.instance.engine_version import upgrade_engine
 from aurora_mysql.cluster.instance.internal_sql import run_internal_sql
 from aurora_mysql.cluster.instance.log_position import raise_counters, read_log_position
@@ -44,6 +45,7 @@ from aurora_mysql.cluster.process.instance_rpc import (
     WriterRpc,
 )
 from aurora_mysql.cluster.process.measurement import InstanceCounters
+from aurora_mysql.cluster.process.region_reports import RegionsStatus
 from aurora_mysql.cluster.process.rpc import ControlError, Handlers
 from aurora_mysql.cluster.process.status_document import VolumeDocument
 from aurora_mysql.sql.context.process_list import ProcessList
@@ -100,7 +102,9 @@ class InstanceRequests:
             InstanceRpc.run_sql.bind(self._run_sql),
             InstanceRpc.checkpoint.bind(self._checkpoint),
             InstanceRpc.collect.bind(self._collect),
-            InstanceRpc.found_volume.bind(multi_node.seed_volume),
+            InstanceRpc.describe_regions.bind(self._describe_regions),
+            InstanceRpc.take_primary_role.bind(lambda: role_changes.require_leader().region.fail_over()),
+            InstanceRpc.hand_over.bind(self._hand_over),
             SettingsRpc.reload_settings.bind(self.reload_settings),
             PauseRpc.report_activity.bind(lambda: activity.report(instance, role.term, should_lend=False)),
             PauseRpc.lend_listeners.bind(lambda: activity.report(instance, role.term, should_lend=True)),
@@ -157,19 +161,30 @@ class InstanceRequests:
         async with self._role_lock:
             return await self._role_changes.demote()
 
+    async def _hand_over(self, region: str) -> DemotionResult:
+        async with self._role_lock:
+            return await self._role_changes.demote(region)
+
+    async def _describe_regions(self, status: RegionsStatus, link_port: int) -> None:
+        instance = self._instance
+        instance.regions = instance.locator.node_dir.regions
+        instance.region_news = RegionNews(status, time.monotonic(), link_port)
+        if self._role.term is not None:
+            self._role.term.region.refresh()
+
     async def _assign(self, **assignment: Unpack[InstanceAssignment]) -> bool:
         """Apply the supervisor's assignment: the endpoints to listen on, the writer to follow, and the peers."""
         instance, writer = self._instance, assignment["writer"]
         async with self._role_lock:
             instance.members, self._multi_node.health = assignment["instances"], assignment.get("health")
-            if (regions := assignment.get("regions")) is not None:
+            if "regions" in assignment:
                 machine = "" if writer is None else writer.get("machine", "")
-                await self._multi_node.assign(regions, machine, self._role.term)
+                await self._multi_node.assign(machine, self._role.term)
             self._routing.set_peers(assignment.get("peers", ()))
             await self._access.assign(cluster=assignment["cluster_endpoint"], reader=assignment["reader_endpoint"])
             if instance.started_server is not None:
-                self._routing.set_writer(writer)
-            if instance.receiver is not None and not instance.is_writer:
+                self._routing.set_writer(writer, assignment.get("primary"))
+            if instance.receiver is not None and self._role.term is None:
                 port = 0 if writer is None else writer["stream_port"]
                 instance.receiver.follow(port, 0 if writer is None else writer["epoch"])
         return True
@@ -253,7 +268,7 @@ class InstanceRequests:
 
     async def _collect(self, below_lsn: Lsn, data_bytes: int) -> bool:
         # This runs without the role lock, so that slow disks can't block a failover.
-        await self._role_changes.require_term().collect(below_lsn, data_bytes)
+        await self._role_changes.require_leader().collect(below_lsn, data_bytes)
         return True
 
     async def _start_backtrack(self, to: str, id: str = "", kept_user: str = "") -> bool:
@@ -264,7 +279,7 @@ class InstanceRequests:
         return self._backtracks.state()
 
     async def _replace_copy(self, copy: int, path: str, az: str | None = None) -> ReplacementResult:
-        return await self._role_changes.require_term().replace_copy(copy, Path(path), az)
+        return await self._role_changes.require_leader().replace_copy(copy, Path(path), az)
 
     async def _cancel_replacement(self) -> CopyResult:
-        return await self._role_changes.require_term().cancel_replacement()
+        return await self._role_changes.require_leader().cancel_replacement()

@@ -96,7 +96,7 @@ class Instance:
         self._routing = InstanceRouting(context)
         self._backtracks = BacktrackRunner(context, role)
         self._access = ClientAccess(context, self._role_lock, self._stopping)
-        self._role_changes = RoleChanges(context, role, self._routing, self._access, self._stopping)
+        self._role_changes = RoleChanges(context, role, self._routing, self._access, self._role_lock, self._stopping)
         reporter = InstanceReporter(context, role, self._routing, self._access, self._get_metrics_port)
         token = directory.token()
         self._heartbeat = HeartbeatSender(

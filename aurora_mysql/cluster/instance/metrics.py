@@ -54,7 +54,10 @@ class InstanceMetrics:
         self._instance, self._role, self._multi_node = instance, role, multi_node
         self._build_report, self._is_supervised = report, is_supervised
         check = HealthCheck(
-            instance.state.cluster_id, lambda: [self._report()], partial(fetch_readiness, instance.directory)
+            instance.state.cluster_id,
+            lambda: [self._report()],
+            partial(fetch_readiness, instance.directory),
+            instance.locator.node_dir.find_database_id,
         )
         self._server = MetricsServer(
             lambda: partial(render_metrics, [*self.families(), *self._api_cluster_metrics()]), health=check
@@ -169,7 +172,9 @@ class InstanceMetrics:
         if (term := self._role.term) is not None:
             archive = term.backup.status()
             families += metrics.collect_archive(archive.lag_s, len(archive.problems))
-            families += metrics.collect_clock(**term.clock.report(), skew_s=term.machine_clocks.find_largest_skew_s())
+            if term.clock is not None:
+                skew_s = term.machine_clocks.find_largest_skew_s()
+                families += metrics.collect_clock(**term.clock.report(), skew_s=skew_s)
         backup_stats = self._backup_probe.poll({"past": self._read_backup_stats}).get("past")
         if backup_stats is not None:
             window_s = instance.config.backtrack_window_s

@@ -67,6 +67,8 @@ class InstanceReporter:
                 "server_version": catalog.engine_version.server_version,
                 "lower_case_table_names": int(catalog.lower_case_table_names),
             }
+        if engine is not None and (regions := instance.regions) is not None:
+            report["generation"] = regions.read_term(engine.catalog.primary_term).generation
         writer: WriterReport = {} if (term := self._role.term) is None else term.report()
         return {**report, **self._report_caches(), **writer}
 
@@ -78,8 +80,10 @@ class InstanceReporter:
         """
         state = self._instance.phase
         is_catching_up = state == "available" and not self._instance.accepts_clients
+        report = self.report()
         return {
-            **self.report(),
+            **report,
+            "role": "writer" if report.get("is_following") else report["role"],  # a new supervisor adopts it as such
             "state": state,
             "catching_up": is_catching_up,
             "accepts_links": True,

@@ -18,7 +18,7 @@ from aurora_mysql.redo.stream import RedoStreamServer
 from aurora_mysql.session.mysql.connection import Connection
 from aurora_mysql.session.routing.forwarder import STATUS_VARIABLES, Forwarder
 from aurora_mysql.session.routing.read_policy import ReadPolicy
-from aurora_mysql.session.routing.routes import Target
+from aurora_mysql.session.routing.routes import Target, TargetDocument
 from replicas.hot_blocks import HotBlocks
 from replicas.peer import Peer
 
@@ -30,6 +30,7 @@ class InstanceRouting:
         self._instance = instance
         self._listener: asyncio.Server | None = None
         self._writer: Target | None = None
+        self._is_secondary = False
         self._endpoints: dict[str, tuple[str, int]] = {}
         self._hot_blocks: HotBlocks | None = None
         self.peers: list[Peer] = []
@@ -80,10 +81,14 @@ class InstanceRouting:
         serving = {peer.id for peer in self.peers}
         return {name: one.read_port for name, one in stream.followers.items() if one.read_port and name in serving}
 
-    def set_writer(self, writer: WriterAddress | None) -> None:
-        """Apply the `writer` of the supervisor's assignment."""
+    def set_writer(self, writer: WriterAddress | None, primary: TargetDocument | None) -> None:
+        """Apply the `writer` and the `primary` of the supervisor's assignment."""
         target = None
-        if writer is not None and writer.get("link_port") and writer["id"] != self._instance.spec.id:
+        if writer is not None:
+            self._is_secondary = writer.get("is_following", False)
+        if primary is not None:
+            target = Target(primary["id"], primary["port"], primary["machine"])
+        elif writer is not None and writer.get("link_port") and writer["id"] != self._instance.spec.id:
             target = Target(writer["id"], writer["link_port"], writer.get("machine", ""))
         if target != self._writer:
             self._writer = target
@@ -92,6 +97,9 @@ class InstanceRouting:
 
     def request_sync(self, callback: Callable[[bool], None]) -> None:
         assert self._instance.receiver is not None
+        if self._is_secondary:  # the region's leader can't tell what the writer has acknowledged
+            asyncio.get_running_loop().call_soon(callback, False)
+            return
         self.commit_mark.follow_if_due()
         self._instance.receiver.sync.request(callback)
 

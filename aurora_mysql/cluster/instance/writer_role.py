@@ -14,7 +14,7 @@ from aurora_mysql.backup.continuous import BackupOptions, ContinuousBackup
 from aurora_mysql.backup.origin_copy import OriginCopier
 from aurora_mysql.catalog.account_controls import with_login_restored
 from aurora_mysql.catalog.accounts import Grant, User
-from aurora_mysql.catalog.model import CatalogDelta
+from aurora_mysql.catalog.model import CatalogDelta, Table
 from aurora_mysql.catalog.scram import with_password
 from aurora_mysql.cluster.instance.check_passes import ProofState, estimate_passes
 from aurora_mysql.cluster.instance.checkpoint_reserve import CheckpointReserve
@@ -22,6 +22,7 @@ from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.instance.engine_version import store_initial_settings
 from aurora_mysql.cluster.instance.machine_clocks import MachineClocks
 from aurora_mysql.cluster.instance.placement import Placement
+from aurora_mysql.cluster.instance.region_role import RegionRole
 from aurora_mysql.cluster.process.instance_report import WriterReport
 from aurora_mysql.cluster.process.instance_rpc import CopyResult, ReplacementResult
 from aurora_mysql.cluster.process.status_document import CheckPasses
@@ -52,7 +53,7 @@ from aurora_mysql.storage.volume.volume import Volume
 from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 from replicas import topology
 from replicas.prepared_indexes import list_prepared_indexes
-from replicas.promotion import promote
+from replicas.promotion import VolumeListener, promote, start_writing
 from replicas.receiver import Receiver
 
 log = logging.getLogger(__name__)
@@ -63,6 +64,8 @@ _CLOCK_CHECK_INTERVAL_S = 0.25
 _IDLE_CLOCK_CHECK_INTERVAL_S = 1.0
 _KEYS_CHECK_INTERVAL_S, _IDLE_KEYS_CHECK_INTERVAL_S = 1.0, 5.0
 _LAST_UPLOAD_TIMEOUT_S = 5.0
+#: After this, the next primary gets its record from this region's next leader.
+_HANDOVER_WAIT_S = 2.0
 #: The pause after a placement step that made progress, was blocked, or found nothing to move.
 _PLACEMENT_STEP_S, _PLACEMENT_RETRY_S, _PLACEMENT_IDLE_S = 0.1, 1.0, 0.5
 #: A new writer waits this many machine timeouts, up to the maximum, for its first lease.
@@ -71,6 +74,8 @@ _LEASE_WAIT_TIMEOUTS, _MAX_LEASE_WAIT_S = 3, 15.0
 
 class WriterTerm:
     """One period as the writer, from promotion (:meth:`begin`) to :meth:`end`.
+
+    In a secondary region, the instance has the volume open, but its engine is a reader until :meth:`start_writing`.
 
     Attributes:
         stream_port: the port at which readers receive redo.
@@ -83,7 +88,9 @@ class WriterTerm:
         instance: InstanceContext,
         volume: Volume,
         lease: WriterLease | None,
+        listener: VolumeListener,
     ) -> None:
+        self._listener = listener
         self.lease, self._started_lease = lease, lease
         self.placement = Placement(volume, instance.checkpoints, instance.locator)
         self._placement_task: asyncio.Task[None] | None = None
@@ -93,8 +100,8 @@ class WriterTerm:
         self.changed_lsn = ZERO_LSN
         self.reserve = CheckpointReserve(instance, volume)
         self._disk_watch: asyncio.Task[None] | None = None
-        self.machine_clocks = clocks = MachineClocks(instance.locator)
-        self.clock = ClockWatcher(instance.engine, instance.checkpoints, clocks.get_own_name, clocks.find_skew_us)
+        self.machine_clocks = MachineClocks(instance.locator)
+        self.clock: ClockWatcher | None = None
         self._clock_watch: asyncio.Task[None] | None = None
         self._key_migration: asyncio.Task[None] | None = None
         self.stream = RedoStreamServer(
@@ -106,9 +113,9 @@ class WriterTerm:
             ring_bytes=size_recent_redo(instance.config.memory_bytes),
         )
         self.stream.get_own_view = lambda: {instance.spec.id: instance.engine.oldest_view_lsn}
-        instance.engine.commit_log.pipeline.set_stream(self.stream.sender)
-        instance.engine.collector.listeners.append(self._note_changes)
-        instance.engine.backpressure.get_reader_pressure = self.stream.sender.get_pressure
+        self.region = RegionRole(instance, volume, self.stream, self.replica_host_status)
+        if instance.engine.is_writer:
+            self._connect_engine()
         self.stream.list_stored_tables = instance.engine.row_store.list_loaded
         self.stream.list_prepared_indexes = lambda: list_prepared_indexes(instance.engine.row_store)
         self._origin_copier = OriginCopier(instance.checkpoints)
@@ -136,14 +143,25 @@ class WriterTerm:
             is_due=self.backup.scrub_schedule.is_due,
         )
 
+    def _connect_engine(self) -> None:
+        """Connect an engine that has just become the writer. Sessions can commit from the next await on."""
+        instance, clocks = self._instance, self.machine_clocks
+        if instance.replication is not None:
+            instance.replication.binlog.update_capture()
+        self.clock = ClockWatcher(instance.engine, instance.checkpoints, clocks.get_own_name, clocks.find_skew_us)
+        instance.engine.commit_log.pipeline.set_stream(self.stream.sender)
+        instance.engine.collector.listeners.append(self._note_changes)
+        instance.engine.backpressure.get_reader_pressure = self.stream.sender.get_pressure
+
     @classmethod
     async def begin(cls, instance: InstanceContext, receiver: Receiver, *, min_epoch: int) -> WriterTerm:
-        """Fence the volume with an epoch of at least `min_epoch`, and switch the engine to writer mode.
+        """Fence the volume with an epoch of at least `min_epoch`, and make the engine the writer if it may be.
 
         Raises:
             AuroraError: the volume can't be opened or read; the engine is still a reader.
         """
         lease: WriterLease | None = None
+        listener = VolumeListener(instance.on_fenced)
 
         async def acquire_lease(volume: Volume) -> None:
             nonlocal lease
@@ -163,16 +181,15 @@ class WriterTerm:
                 options=_volume_options(instance.config),
                 disk=FaultyDisk(LocalDisk(), instance.disk_faults),
                 cipher=instance.cipher,
-                on_fenced=instance.on_fenced,
+                listener=listener,
                 before_writing=acquire_lease if instance.locator.node_dir.exists else None,
+                may_write=lambda: instance.may_write,
             )
         except BaseException:
             if lease is not None:
                 lease.end()
             raise
-        if instance.replication is not None:
-            instance.replication.binlog.update_capture()  # sessions can commit from the next await on
-        return cls(instance, volume, lease)
+        return cls(instance, volume, lease, listener)
 
     async def serve(self) -> None:
         """Start the redo stream and background tasks. In a new cluster, create the administrator account.
@@ -181,10 +198,7 @@ class WriterTerm:
             AuroraError: the promotion is incomplete and can't be finished.
         """
         instance = self._instance
-        watch = self.clock.run(lambda: instance.idleness.sleep(_CLOCK_CHECK_INTERVAL_S, _IDLE_CLOCK_CHECK_INTERVAL_S))
-        self._clock_watch = asyncio.create_task(watch, name="watch-clock")
-        interrupted = [table for table in instance.engine.catalog.tables.values() if table.is_rebuild]
-        drafts = list(instance.engine.catalog.drafts.values())
+        leftovers = self._watch_clock() if instance.engine.is_writer else None
         await asyncio.to_thread(instance.checkpoints.location.refresh)
         if instance.checkpoints.location.is_bucket:
             # A failover must not wait for the bucket. The next checkpoint corrects the size.
@@ -192,6 +206,35 @@ class WriterTerm:
         else:
             await self.record_data_size(await instance.data_bytes())
         self.stream_port = await self.stream.start()
+        if leftovers is not None:
+            await self._start_commits(*leftovers)
+        self.chunk_scrubber.start()
+        self.backup.start()
+        self._origin_copier.start()
+        self._disk_watch = asyncio.create_task(self._watch_disk_space(), name="watch-room")
+        if self.lease is not None:
+            self.enable_multi_node()
+        self.region.refresh()
+
+    async def start_writing(self) -> None:
+        """Make the engine of a region's leader, which has all records, the writer. Raises like :meth:`serve`."""
+        await start_writing(self._instance.engine, self.volume, self._listener)
+        self._connect_engine()
+        await self._start_commits(*self._watch_clock())
+
+    def _watch_clock(self) -> tuple[list[Table], list[Table]]:
+        """Start the clock's task. Return the hidden tables and the drafts that the previous writer has left."""
+        instance = self._instance
+        assert self.clock is not None
+        watch = self.clock.run(lambda: instance.idleness.sleep(_CLOCK_CHECK_INTERVAL_S, _IDLE_CLOCK_CHECK_INTERVAL_S))
+        self._clock_watch = asyncio.create_task(watch, name="watch-clock")
+        catalog = instance.engine.catalog
+        return [table for table in catalog.tables.values() if table.is_rebuild], list(catalog.drafts.values())
+
+    async def _start_commits(self, interrupted: list[Table], drafts: list[Table]) -> None:
+        """Make a writer's own commits, and start the tasks that make more."""
+        instance = self._instance
+        assert self.clock is not None
         if not instance.engine.catalog.users:
             await store_initial_settings(instance.engine, instance.config, instance.state)
             await self.reset_administrator()
@@ -201,16 +244,18 @@ class WriterTerm:
         await drop_drafts(instance.engine, drafts)
         if instance.replication is not None:
             instance.replication.start(self.volume.read, self.clock.find_cutoff_us)
-        self.chunk_scrubber.start()
-        self.backup.start()
-        self._origin_copier.start()
-        self._disk_watch = asyncio.create_task(self._watch_disk_space(), name="watch-room")
         migration = KeyMigration(instance.engine).run(
             lambda: instance.idleness.sleep(_KEYS_CHECK_INTERVAL_S, _IDLE_KEYS_CHECK_INTERVAL_S)
         )
         self._key_migration = asyncio.create_task(migration, name="migrate-keys")
-        if self.lease is not None:
-            self.enable_multi_node()
+
+    async def hand_over(self, region: str) -> None:
+        """End the engine's commits, and make `region` the primary. No session may be left. Raises StorageError."""
+        for task in filter(None, (self._clock_watch, self._key_migration)):
+            task.cancel()
+        await self._instance.engine.commit_log.settled()
+        self._instance.engine.become_reader()
+        await self.region.hand_over(region, _HANDOVER_WAIT_S)
 
     async def _create_built_in_roles(self) -> None:
         """Create the roles that a new cluster, or one from an earlier release, lacks."""
@@ -256,6 +301,9 @@ class WriterTerm:
             fields |= {"has_bucket": True, "upload_wanted": self.backup.monitor.wants_checkpoint}
         if self._instance.engine.copy_keeper.wants_checkpoint():
             fields["upload_wanted"] = True
+        if self._instance.regions is not None:
+            is_following = not self._instance.is_writer
+            fields |= {"is_following": is_following, "region": self.region.report(), "region_port": self.region.port}
         if self.lease is None:
             return fields
         locations = [layout_to_json(copy) for copy in self.volume.membership.layouts(Path())]
@@ -275,7 +323,10 @@ class WriterTerm:
         """Return the status of the writer and of each reader that follows it."""
         instance = self._instance
         writer = topology.writer_row(instance.spec.id, instance.cpu.percent(), time.time_ns() // 1000)
-        return topology.build_status_rows(writer, self.stream.followers.values(), instance.members)
+        if instance.is_writer:
+            return topology.build_status_rows(writer, self.stream.followers.values(), instance.members)
+        absent = dataclasses.replace(writer, server_id="")  # a region's leader is one of its own stream's readers
+        return topology.build_status_rows(absent, self.stream.followers.values(), instance.members)[1:]
 
     def _note_changes(self, batch: CommitBatch) -> None:
         if not self.volume.has_free_space:
@@ -328,6 +379,7 @@ class WriterTerm:
         for task in (self._disk_watch, self._clock_watch, self._key_migration, self._placement_task):
             if task is not None:
                 task.cancel()
+        self.region.stop()
         self.reserve.stop()
         self._origin_copier.stop()
         if self._started_lease is not None:
@@ -347,9 +399,13 @@ class WriterTerm:
         The volume also gives up archived redo beyond its limit. It always keeps what the readers need.
         """
         is_disk_full = not self.volume.has_free_space
+        # Redo that only another region needs may take a bucket's space, but on disks only the volume's limit.
+        region_lsn = None if is_disk_full else self.region.find_needed_lsn()
+        if region_lsn is not None and self._instance.checkpoints.location.is_bucket:
+            below_lsn, region_lsn = min(below_lsn, region_lsn), None
         below_lsn = await asyncio.to_thread(self.backup.release, below_lsn, is_disk_full=is_disk_full)
         followed_lsn = min(self.stream.list_needed_lsns(is_disk_full=is_disk_full), default=self.volume.vdl + 1)
-        followed_lsn = min(followed_lsn, await self._instance.find_binlog_floor() or followed_lsn)
+        followed_lsn = min(followed_lsn, await self._instance.find_floor(region_lsn) or followed_lsn)
         durable_lsn = await asyncio.to_thread(self._instance.checkpoints.durable_lsn)
         tail_lsn = min(durable_lsn + 1, followed_lsn)
         await asyncio.to_thread(self.volume.collect, min(below_lsn, followed_lsn), tail_lsn)

@@ -38,6 +38,7 @@ _NO_PROGRESS: Heartbeat = {
     "lag_ms": None,
     "loop_age_s": 0.0,
     "loop_is_at": "",
+    "region": None,
 }
 
 

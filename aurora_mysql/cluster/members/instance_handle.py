@@ -50,6 +50,8 @@ class InstanceHandle:
         self.control: ControlClient | None = None
         self.heartbeat: Heartbeat = {}
         self.is_writer = False
+        #: With `is_writer`, it only leads a secondary region: it has the volume open, but serves clients as a reader.
+        self.is_following = False
         #: The epoch in which this instance is the writer.
         self.epoch = 0
         self.stopping = False
@@ -81,9 +83,13 @@ class InstanceHandle:
         return self.control is not None and not is_ending and self.heartbeat.get("state") == "available"
 
     @property
+    def accepts_writes(self) -> bool:
+        return self.is_writer and not self.is_following
+
+    @property
     def is_serving(self) -> bool:
         """True if it accepts clients. A reader does so only after it has caught up (see replicas/catch_up.py)."""
-        return self.is_writer or (self.available and not self.heartbeat.get("catching_up"))
+        return self.accepts_writes or (self.available and not self.heartbeat.get("catching_up"))
 
     @property
     def is_planning(self) -> bool:
@@ -130,10 +136,12 @@ class InstanceHandle:
     def merge_report(self, report: InstanceReport) -> None:
         """Record the status that the instance has sent in a response."""
         self.heartbeat = {**self.heartbeat, **report}
-        self._record_link_port()
+        self._record_role()
 
-    def _record_link_port(self) -> None:
-        # The port is remembered, because a delayed heartbeat from before a promotion lacks it.
+    def _record_role(self) -> None:
+        # These are remembered, because a delayed heartbeat from before a promotion lacks them.
+        if self.heartbeat.get("epoch"):
+            self.is_following = self.heartbeat.get("is_following", False)
         self._link_port = self.heartbeat.get("passed_port", self._link_port)
 
     def candidate(self) -> Candidate:
@@ -145,7 +153,7 @@ class InstanceHandle:
         if self.process is None or heartbeat.get("pid") != self.process.pid:
             return
         self.heartbeat = heartbeat
-        self._record_link_port()
+        self._record_role()
         self._detector.record_heartbeat(time.monotonic(), float(heartbeat.get("loop_age_s", 0.0)))
 
     def check_health(self, now_s: float) -> Verdict:
@@ -231,25 +239,25 @@ class InstanceHandle:
         if self.control is not None:
             self.control.close()
         self.control, self.process, self.heartbeat, self.is_writer, self.assigned = None, None, {}, False, None
-        self._link_port = 0
+        self._link_port, self.is_following = 0, False
         self.exits += 1
         return self._backoff.next_delay_s(uptime_s)
 
     def status(self) -> InstanceStatus:
         """Return one entry of `instances` in `aurora-mysql status`."""
         state = self.heartbeat.get("state", "starting") if self.process is not None else "stopped"
-        if self.heartbeat.get("catching_up") and not self.is_writer:
+        if self.heartbeat.get("catching_up") and not self.accepts_writes:
             state = "starting"
         activity = self.heartbeat.get("row_store")
         if activity == "ready" and state == "starting":
             activity = "waiting"
-        return {
+        status: InstanceStatus = {
             "id": self.id,
-            "role": "writer" if self.is_writer else "reader",
+            "role": "writer" if self.accepts_writes else "reader",
             "pid": self.process.pid if self.process is not None else None,
             "state": "stopping" if self.stopping and self.process is not None else state,
             "applied_lsn": self.heartbeat.get("applied_lsn", ZERO_LSN),
-            "lag_ms": 0.0 if self.is_writer else self.heartbeat.get("lag_ms"),
+            "lag_ms": 0.0 if self.accepts_writes else self.heartbeat.get("lag_ms"),
             # An instance that is starting has nothing to load until it has heard from the writer.
             "warm_percent": self.heartbeat.get("warm_percent") if self.is_serving or not self.is_warm else 0.0,
             "is_warm": self.is_warm and self.is_serving,
@@ -273,6 +281,9 @@ class InstanceHandle:
             "endpoint": format_endpoint(self.spec.host, self.spec.port),
             "listens_on": self._list_endpoints(),
         }
+        if self.is_writer and self.is_following:
+            status["is_leader"] = True
+        return status
 
     def _list_endpoints(self) -> list[str]:
         if self.assigned is None:

@@ -17,6 +17,7 @@ from aurora_mysql.cluster.process.clusters_document import (
     ClusterStatus,
 )
 from aurora_mysql.cluster.process.health import assess_health
+from aurora_mysql.cluster.process.region_reports import RegionsStatus
 from aurora_mysql.cluster.process.status_document import Health, MachinesStatus, StatusDocument
 from aurora_mysql.cluster.state.auto_pause import PAUSED
 from aurora_mysql.cluster.state.installation import InstalledCluster, Record
@@ -171,11 +172,11 @@ def assess_installation(own: Health, others: ClustersStatus) -> Health:
     return {"state": "degraded" if problems and own["state"] == "ok" else own["state"], "problems": problems}
 
 
-def list_region_warnings(machines: MachinesStatus, clusters: Sequence[ClusterStatus]) -> list[str]:
-    """Name the API's clusters for each region that doesn't have the writer. Only the home cluster is copied there."""
+def list_region_warnings(regions: RegionsStatus, clusters: Sequence[ClusterStatus]) -> list[str]:
+    """Name, for each other region of the home cluster, the API's clusters that have no copy there."""
     names = ", ".join(one["name"] for one in clusters if one["kind"] == "api" and one["state"] != "deleting")
-    regions = sorted({row["region"] for row in machines["list"]} - {machines["region"]})
-    return [f"region {region} has no copy of the API's clusters: {names}" for region in regions if names]
+    others = [one["name"] for one in regions["list"] if one["name"] != regions["own"]]
+    return [f"region {region} has no copy of the API's clusters: {names}" for region in others if names]
 
 
 def describe_quorums(machines: MachinesStatus, others: ClustersStatus) -> dict[str, str]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from aurora_mysql.cluster.process.region_reports import find_region_problems
 from aurora_mysql.cluster.process.status_document import Health, MachinesStatus, StatusDocument, VolumeDocument
 from aurora_mysql.cluster.state.auto_pause import PAUSED
 from aurora_mysql.engine.throttle import MIN_SLOWING_RUNS
@@ -73,7 +74,11 @@ def _find_outages(document: StatusDocument) -> Iterator[str]:
     encryption, volume = document["encryption"], document["volume"]
     if encryption["enabled"] and encryption["state"] != "available":
         yield "the encryption key is unavailable"
-    has_writer = any(item["role"] == "writer" and item["state"] in _SERVING for item in document["instances"])
+    # A secondary region is available while it can store redo. Its other problems follow.
+    has_writer = any(
+        (item["role"] == "writer" and item["state"] in _SERVING) or item.get("is_leader")
+        for item in document["instances"]
+    )
     # Without a supervisor, the document lists only this machine's instances, and the writer may be elsewhere.
     if not has_writer:
         yield "there is no writer" + ("" if document.get("supervisor", True) else " on this machine")
@@ -161,6 +166,8 @@ def _find_faults(document: StatusDocument) -> Iterator[str]:
             yield f"rebalancing is blocked: {machines['held_up']}"
         if problem := describe_missing_redundancy(machines):
             yield problem
+    if (regions := document.get("regions")) is not None:
+        yield from find_region_problems(regions)
     yield from (f"{item['id']} is {item['state']}" for item in document["instances"] if item["state"] not in _SERVING)
     for item in document["instances"]:
         yield from (f"{item['id']}: {problem}" for problem in item.get("postgresql_problems", ()))
@@ -183,7 +190,7 @@ def _find_faults(document: StatusDocument) -> Iterator[str]:
     if reason := document.get("bucket_move_error"):
         yield f"the backups can't move to the bucket: {reason}"
     if volume is None:
-        if any(item["role"] == "writer" for item in document["instances"]):
+        if any(item["role"] == "writer" or item.get("is_leader") for item in document["instances"]):
             yield "the writer did not report the state of its storage"
         return
     yield from (f"copy {copy['id']} is {copy['state']}" for copy in volume["copies"] if copy["state"] != "ok")

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, TypedDict
 
+from aurora_mysql.cluster.process.region_reports import LeaderReport
 from aurora_mysql.cluster.process.status_document import (
     DiskCacheReport,
     EngineStatus,
@@ -47,6 +48,7 @@ class WriterReport(TypedDict, total=False):
         placed, held_up: see `Placement` in instance/placement.py.
         places: the locations of the storage copies.
         reaches: the machines with copies whose storage service answers the writer.
+        is_following, region, region_port: only in a global database; see instance/region_role.py.
     """
 
     replication_error: ReplicationErrorDocument | None
@@ -59,6 +61,9 @@ class WriterReport(TypedDict, total=False):
     held_up: str
     places: Sequence[LayoutDocument]
     reaches: Sequence[str]
+    is_following: bool
+    region: LeaderReport | None
+    region_port: int
 
 
 class InstanceReport(CacheReport, WriterReport, total=False):
@@ -66,6 +71,7 @@ class InstanceReport(CacheReport, WriterReport, total=False):
 
     Attributes:
         passed_port: the port for proxied clients and links, once the instance accepts clients.
+        generation: that of the primary region's term in the instance's log, in a global database.
         catching_up, planning: reported only to the supervisor.
         accepts_links: always true. The supervisor of release 0.6 sends no links to an instance without it.
     """
@@ -88,6 +94,7 @@ class InstanceReport(CacheReport, WriterReport, total=False):
     postgresql_problems: Sequence[str]
     passed_port: int
     engine: EngineStatus
+    generation: int
     catching_up: bool
     accepts_links: bool
     planning: bool

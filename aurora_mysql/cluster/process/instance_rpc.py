@@ -8,12 +8,14 @@ from typing import TYPE_CHECKING, NotRequired, Protocol, TypedDict, Unpack
 from aurora_mysql.cluster.process.instance_report import InstanceReport
 from aurora_mysql.cluster.process.measurement import InstanceCounters
 from aurora_mysql.cluster.process.methods import method, strict_method
+from aurora_mysql.cluster.process.region_reports import FailoverOutcome, RegionsStatus
 from aurora_mysql.cluster.process.status_document import VolumeDocument
 from aurora_mysql.cluster.state.auto_pause import Activity
 from aurora_mysql.util.lsn import Lsn
 
 if TYPE_CHECKING:  # the supervisor and the command line must not load this module
     from aurora_mysql.backup.backtrack import BacktrackProgress
+    from aurora_mysql.session.routing.routes import TargetDocument
 
 #: A parameter of a statement, or a value in its result.
 SqlValue = int | float | str | None
@@ -30,13 +32,17 @@ class PeerAddress(TypedDict):
 
 
 class WriterAddress(TypedDict):
-    """The writer, and the local ports that lead to it. `machine` is present only if that is another one."""
+    """The writer, and the local ports that lead to it. `machine` is present only if that is another one.
+
+    In a secondary region it is the leader, which `is_following`.
+    """
 
     id: str
     epoch: int
     stream_port: int
     link_port: NotRequired[int]
     machine: NotRequired[str]
+    is_following: NotRequired[bool]
 
 
 class FleetHealth(TypedDict):
@@ -50,7 +56,8 @@ class FleetHealth(TypedDict):
 class SharedAssignment(TypedDict):
     """The arguments of `assign` that are the same for all instances of a machine.
 
-    In a multi-machine cluster, `regions` has each instance's region, and `health` is for the metrics.
+    Only a multi-machine cluster has `health`, which is for the metrics, and `regions`, whose values only release 0.6
+    reads. `primary` leads to the writer of another region.
     """
 
     writer: WriterAddress | None
@@ -58,6 +65,7 @@ class SharedAssignment(TypedDict):
     regions: NotRequired[dict[str, str]]
     health: NotRequired[FleetHealth | None]
     peers: NotRequired[list[PeerAddress]]
+    primary: NotRequired[TargetDocument | None]
 
 
 class InstanceAssignment(SharedAssignment):
@@ -77,15 +85,6 @@ class CheckpointResult(TypedDict):
 
     kept_lsn: Lsn
     data_bytes: int
-
-
-class SeedResult(TypedDict):
-    """The last commit's LSN and time, when the instance was last caught up, and a lower bound on missed records."""
-
-    lsn: Lsn
-    time_us: int
-    level_us: int
-    missed: int
 
 
 class SqlResult(TypedDict):
@@ -231,8 +230,16 @@ class InstanceRpc(Protocol):
         """Delete the redo that is no longer needed below `below_lsn`, and record the size of the database."""
 
     @method
-    def found_volume(self) -> SeedResult:
-        """Stop replicating, and publish the local data as the first checkpoint of a new volume."""
+    def describe_regions(self, *, status: RegionsStatus, link_port: int) -> None:
+        """Note what the regions report, and the gateway's port that leads to them. The map may have changed."""
+
+    @strict_method
+    def take_primary_role(self) -> FailoverOutcome:
+        """Make a secondary's leader the writer, whatever the primary has committed since its last record."""
+
+    @strict_method
+    def hand_over(self, *, region: str) -> DemotionResult:
+        """Make another region the primary, and then do as :meth:`demote`."""
 
     @method
     def cancel_postgresql(self, *, key: str) -> bool:

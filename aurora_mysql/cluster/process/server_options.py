@@ -7,6 +7,7 @@ from pathlib import Path
 
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import DataDir
+from aurora_mysql.cluster.state.key_files import derive_password
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.session.settings import ServerOptions
 
@@ -35,6 +36,6 @@ def build_server_options(directory: DataDir, config: ClusterConfig, root: RootKe
         **values,
         run_dir=directory.run,
         cluster_token=directory.token(),
-        secrets_key=None if root is None else root.derive("key files", b"").hex().encode(),
+        secrets_key=derive_password(root),
         tls_addresses=list_certificate_addresses(config),
     )

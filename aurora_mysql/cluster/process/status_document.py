@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Literal, NotRequired, TypedDict
 
 from aurora_mysql.cluster.process.clusters_document import ClusterStatus
+from aurora_mysql.cluster.process.region_reports import RegionsStatus
 from aurora_mysql.cluster.state.auto_pause import PauseStatus
 from aurora_mysql.util.discarded import DiscardedDocument
 from aurora_mysql.util.lsn import Lsn
@@ -88,6 +89,8 @@ class InstanceSummary(TypedDict):
 class InstanceStatus(InstanceSummary, total=False):
     """One entry of `instances`. `machine` is present only in a multi-machine cluster."""
 
+    #: Present and true for the reader that has a secondary region's volume open.
+    is_leader: bool
     warm_percent: float | None
     is_warm: bool
     row_store: str | None
@@ -292,6 +295,7 @@ class StatusDocument(TypedDict):
     manager_problems: NotRequired[dict[str, Sequence[str]]]
     encryption: EncryptionStatus
     machines: NotRequired[MachinesStatus]
+    regions: NotRequired[RegionsStatus]
     #: A supervisor lists only those of other machines. The command adds the rest, and `formats` (versions.py).
     processes: NotRequired[list[ProcessStatus]]
     formats: NotRequired[FormatsStatus]

@@ -10,9 +10,10 @@ from typing import TYPE_CHECKING, Protocol, TypedDict
 
 from aurora_mysql.cluster.process.clusters_document import ClusterObservation, ClustersStatus
 from aurora_mysql.cluster.process.instance_report import InstanceReport
-from aurora_mysql.cluster.process.instance_rpc import SeedResult, SqlResult, SqlValue
+from aurora_mysql.cluster.process.instance_rpc import SqlResult, SqlValue
 from aurora_mysql.cluster.process.measurement import Measurement
 from aurora_mysql.cluster.process.methods import method, strict_method
+from aurora_mysql.cluster.process.region_reports import FailoverOutcome, RegionsStatus
 from aurora_mysql.cluster.process.status_document import MachinesStatus, StatusDocument, VolumeDocument
 
 if TYPE_CHECKING:  # not every caller may load these modules
@@ -38,10 +39,6 @@ class InstanceAddress(InstanceResult):
 
 class Invitation(TypedDict):
     token: str
-
-
-class RegionPromotion(SeedResult):
-    region: str
 
 
 class SupervisorRpc(Protocol):
@@ -191,12 +188,23 @@ class MachinesRpc(Protocol):
         """Begin to move a machine's data to the others."""
 
     @strict_method
-    def region_switch(self, *, region: str) -> bool:
-        """Begin to move the volume and the writer to another region."""
+    def regions(self) -> RegionsStatus | None:
+        """Return the `regions` object of the status document, or None if the cluster has never had another region."""
 
     @strict_method
-    def region_promote(self, *, passed_on: bool = False) -> RegionPromotion:
-        """Make this region a cluster of its own. `passed_on` marks a request that another machine has forwarded."""
+    def region_switch(self, *, region: str) -> bool:
+        """Stop the primary's writer, and log that `region` continues. That region then begins to write by itself."""
+
+    @strict_method
+    def region_promote(self, *, force: bool = False) -> FailoverOutcome:
+        """Make this region the primary, or an independent cluster if it was removed.
+
+        Without `force`, the request is refused while the primary's writer is reachable.
+        """
+
+    @strict_method
+    def region_remove(self, *, region: str) -> bool:
+        """Remove a secondary region, which stops following, and stays read-only."""
 
     @strict_method
     def cluster_parts(self) -> PartsByMachine:

@@ -510,6 +510,15 @@ class ClusterConfig:
     the others run only readers. Machines with an empty data directory create the cluster together, or join it."""
     secret_file: str = MACHINES.add("", kind=Kind.FILE)
     """A file with the secret that the `peers` share, of at least 32 characters. It admits a machine to the cluster."""
+    machine_region: str = MACHINES.add("", key="region", check=rules.check_machine_region)
+    """The name of this machine's [region](operate/disaster-recovery.md), like `--region`. It is fixed when the machine
+    joins. The default for a new cluster is `main`."""
+    primary_peers: str = MACHINES.add("", check=parse_peers)
+    """The addresses of another region's machines, separated by commas. If the `peers` create a cluster, they create a
+    secondary of that region's. An existing cluster ignores this setting."""
+    headless: bool = MACHINES.add(False)
+    """While its region is a secondary, the machine opens neither the cluster endpoint nor the reader endpoint, and
+    routes no sessions."""
     remove_lost_after_s: float = MACHINES.add(0.0, between=(0, 365 * _DAY))
     """A machine that stores no zone is removed when it has been lost for this long. If it is one of the `peers`, it
     joins again when it returns. With 0, only `machine remove` removes machines."""

@@ -11,6 +11,7 @@ from aurora_mysql.catalog.engine_versions import ENGINE_VERSIONS, find_engine_ve
 from aurora_mysql.catalog.password_policy import LEVELS
 from aurora_mysql.cluster.state.etcd_urls import parse_etcd_urls
 from aurora_mysql.errors import ConfigError
+from aurora_mysql.network.roster import ZONES, check_names
 from aurora_mysql.query_logs.names import EXPORTABLE
 from aurora_mysql.sql.context.variables.log_variables import (
     AUDIT_EVENTS,
@@ -78,6 +79,11 @@ def check_postgresql(name: str) -> Callable[[str], None]:
 def check_log_names(text: str) -> None:
     if not set(split_list(text)) <= set(EXPORTABLE):
         raise ConfigError(f"[cloudwatch] exports may list only {', '.join(EXPORTABLE)}")
+
+
+def check_machine_region(text: str) -> None:
+    if text:
+        check_names("machine", text, ZONES[0])
 
 
 def check_region(text: str) -> None:

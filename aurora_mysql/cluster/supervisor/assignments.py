@@ -35,19 +35,20 @@ class EndpointAssigner:
                 return False
             routes = fleet.routing.routes()
             all_applied = await fleet.routing.route(routes)  # first, so that the gateway releases the endpoints
-            common, remote_readers = fleet.routing.assignment(routes), [instance for _, instance in routes["readers"]]
+            common, remote_readers = fleet.routing.assignment(), [instance for _, instance in routes["readers"]]
         common["peers"] = self.list_peers()
         if writer is not None:
             common["writer"] = {
                 "id": writer.id,
                 "stream_port": writer.heartbeat.get("stream_port", 0),
                 "epoch": writer.epoch,
-                "link_port": 0 if writer.link_target is None else writer.link_target.port,
+                "link_port": 0 if writer.link_target is None or writer.is_following else writer.link_target.port,
+                "is_following": writer.is_following,
             }
         endpoints = {m.id: Assignment(cluster_endpoint=False, reader_endpoint=False) for m in live}
-        endpoints |= assign_endpoints(
-            [*(m.id for m in live if m.is_serving), *remote_readers], writer.id if writer else None
-        )
+        if fleet is None or not fleet.routing.is_headless:
+            serving = [*(m.id for m in live if m.is_serving), *remote_readers]
+            endpoints |= assign_endpoints(serving, writer.id if writer and writer.accepts_writes else None)
         starting = (m for m in self._group.members.values() if not (m.is_serving or m.is_overdue or m.exits))
         # After a pause, clients of the reader endpoint wait for the readers.
         if self._group.is_resuming and writer is not None and any(starting):
@@ -82,7 +83,7 @@ class EndpointAssigner:
         """Return the instances that serve clients: the nearest first, and among those the writer last."""
         fleet = self._get_fleet()
         local: list[PeerAddress] = [
-            {"id": m.id, "port": target.port, "machine": "", "is_writer": m.is_writer, "has_tables": m.has_tables}
+            {"id": m.id, "port": target.port, "machine": "", "is_writer": m.accepts_writes, "has_tables": m.has_tables}
             for m in sorted(self._group.members.values(), key=lambda m: m.is_writer)
             if (target := m.link_target) is not None
         ]
@@ -108,6 +109,7 @@ class EndpointAssigner:
     def find_routes(self) -> Routes:
         """Return the writer and this machine's readers. Without any, the nearest other readers take their place."""
         fleet, writer = self._get_fleet(), self._group.writer()
+        writer = writer if writer is not None and writer.accepts_writes else None
         targets = (member.link_target for member in self._group.members.values() if member is not writer)
         local = Routes(None if writer is None else writer.link_target, tuple(filter(None, targets)))
         return local if fleet is None else fleet.routing.add_remote_targets(local)

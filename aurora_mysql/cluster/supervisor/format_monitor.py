@@ -35,7 +35,7 @@ class FormatMonitor:
         if self._group.state.formats.active == READABLE_FORMATS:
             return
         fleet = self._get_fleet()
-        others = [] if fleet is None else fleet.state.list_other_formats()
+        others = [] if fleet is None else [*fleet.state.list_other_formats(), *fleet.regions.list_formats()]
         try:
             advance_formats(self._group.directory, self._group.state, others)
         except (OSError, StorageError) as error:

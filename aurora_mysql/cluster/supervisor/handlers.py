@@ -101,7 +101,8 @@ class Requests:
     async def _refuse(self, request: Request[object]) -> NoReturn:
         async with self._group.exclusive():  # a cluster that is stopping or suspended gives that as the reason
             rpc = MachinesRpc
-            if request.is_for(rpc.machines, rpc.machine_remove, rpc.region_switch, rpc.region_promote):
+            regional = rpc.regions, rpc.region_switch, rpc.region_promote, rpc.region_remove
+            if request.is_for(rpc.machines, rpc.machine_remove, *regional):
                 raise ControlError(
                     "this cluster has one machine; `aurora-mysql machine add --address IP` lets others join"
                 )

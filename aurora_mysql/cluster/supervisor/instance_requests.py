@@ -103,7 +103,7 @@ class InstanceRequests:
 
     def _check_room(self) -> None:
         fleet = self._supervisor.fleet
-        if len(self._group.members if fleet is None else fleet.state.regions()) > MAX_READERS:
+        if len(self._group.members if fleet is None else fleet.state.list_instances()) > MAX_READERS:
             raise ControlError(f"a cluster has at most {MAX_READERS} readers")
 
     def _start(self, spec: InstanceSpec) -> InstanceAddress:
@@ -133,7 +133,7 @@ class InstanceRequests:
             if member.is_writer and only_reader:
                 raise ControlError(f"{id} is the writer; fail over first")
             others = {other.id for other in self._group.members.values() if not other.stopping}
-            others |= set() if fleet is None else fleet.state.regions().keys() - self._group.members.keys()
+            others |= set() if fleet is None else set(fleet.state.list_instances()) - self._group.members.keys()
             if not others - {id}:
                 raise ControlError(f"{id} is the cluster's last instance")
             if member.is_writer:

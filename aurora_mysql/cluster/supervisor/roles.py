@@ -56,6 +56,8 @@ class RoleCoordinator:
             return  # it may be serving as the writer, so wait until it reports its role or is killed
         chosen = choose_writer([m.candidate() for m in available])
         assert chosen is not None
+        if fleet is not None and not fleet.regions.has_asked_regions:
+            return
         if fleet is not None and not await fleet.state.try_take_over():
             return
         try:
@@ -158,16 +160,26 @@ class RoleCoordinator:
         await self._endpoints.assign()
         return {"writer": target, "elapsed_ms": round((time.monotonic() - begun_s) * 1000)}
 
-    async def demote(self, old: InstanceHandle) -> None:
-        """Make the writer step down. Its process exits, and restarts as a reader."""
+    async def demote(self, old: InstanceHandle, next_region: str = "") -> None:
+        """Make the writer step down. Its process exits, and restarts as a reader.
+
+        With `next_region`, it first makes that region the primary. Raises ControlError if that is not confirmed.
+        """
         process, old.is_stepping_down = old.process, True
         self._group.wake()
         try:
             if old.control is not None:
-                await old.control.call(InstanceRpc.demote(), timeout_s=self._group.config.drain_timeout_s + 5)
+                request = InstanceRpc.hand_over(region=next_region) if next_region else InstanceRpc.demote()
+                await old.control.call(request, timeout_s=self._group.config.drain_timeout_s + 5)
         except ControlError as error:
             log.warning("%s did not step down: %s; killing it", old.id, error)
             if process is not None:
                 process.kill()
                 await process.exited.wait()
-        old.is_writer = False
+            if next_region:
+                raise ControlError(
+                    f"the writer failed during the switchover ({error}). No commit is lost, and"
+                    " `aurora-mysql region list` shows which region continues"
+                ) from None
+        finally:
+            old.is_writer = False

@@ -181,7 +181,7 @@ class Supervisor:
             self._tasks.add(asyncio.create_task(self._fail_if_deleted(deletion), name="watch-directory"))
             stopped = asyncio.create_task(stop.wait())
             stopped.add_done_callback(lambda _: self.group.changed.set())
-            while not stopped.done() and not (self.fleet is not None and self.fleet.state.is_removed):
+            while not stopped.done() and not self._has_left_roster():
                 async with self.group.lock:
                     is_complete = await self._reconcile()
                 await self._wait_for_event(is_steady=is_complete and self._is_steady())
@@ -279,7 +279,9 @@ class Supervisor:
 
     def join_fleet(self) -> None:
         """Switch to multi-machine mode."""
-        self.fleet = Fleet(self.group, self.managed, self.roles.make_writer, self.router.publish_routes)
+        self.fleet = Fleet(
+            self.group, self.managed, self.roles.make_writer, self.router.publish_routes, self.roles.demote
+        )
 
     def _list_scalable_readers(self) -> list[str] | None:
         """Return the ids of all machines' readers, or None if this supervisor must not change them now."""
@@ -288,11 +290,14 @@ class Supervisor:
             return None
         return [
             name
-            for name in (self.group.members if self.fleet is None else self.fleet.state.regions())
+            for name in (self.group.members if self.fleet is None else self.fleet.state.list_instances())
             if name != writer.id
         ]
 
     # -- reconciling --------------------------------------------------------------------------------------------
+
+    def _has_left_roster(self) -> bool:
+        return self.fleet is not None and (self.fleet.state.is_removed or self.fleet.state.is_splitting)
 
     def _is_steady(self) -> bool:
         return self.ready.is_set() and (self.fleet is None or self.fleet.is_steady)

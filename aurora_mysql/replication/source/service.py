@@ -119,6 +119,9 @@ class BinlogService:
         if progress.cluster_id != self._cluster_id:
             log.info("starting a new binary log, because this cluster is a copy of another one")
             return False
+        if progress.lsn < self._engine.catalog.failover_lsn:
+            log.info("starting a new binary log, because consumers may have commits that the failover has lost")
+            return False
         is_behind = progress.transactions < self._transactions
         if is_behind and progress.lsn + 1 < await asyncio.to_thread(self._read_first_lsn):
             log.error("starting a new binary log, because the redo after LSN %d is gone", progress.lsn)

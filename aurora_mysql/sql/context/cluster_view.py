@@ -31,11 +31,17 @@ class ReplicaStatus:
 
 @dataclass(frozen=True, slots=True)
 class RegionalStatus:
-    """An instance of a multi-region cluster. `lsn` is a reader's current LSN, or the writer's durable LSN."""
+    """A region of a global database, as of `measured_us`. `lsn` and `lag_ms` count what its quorum has synced.
 
-    status: ReplicaStatus
-    region: str
-    lsn: Lsn
+    Both are None while they are unknown. Each instance comes with its visible LSN.
+    """
+
+    name: str
+    is_primary: bool
+    lsn: Lsn | None
+    lag_ms: float | None
+    measured_us: int
+    instances: Sequence[tuple[ReplicaStatus, Lsn]]
 
 
 class ClusterView(Protocol):
@@ -55,7 +61,7 @@ class ClusterView(Protocol):
         """Return one row per current instance, with exactly one for the writer."""
         ...
 
-    def regional_status(self) -> Sequence[RegionalStatus]:
+    def list_regions(self) -> Sequence[RegionalStatus]:
         """Return the instances with their regions, the writer first. Empty in a single-region cluster."""
         ...
 

@@ -85,6 +85,11 @@ class ChunkBackend:
             conditional_writes=self.conditional_writes,
         )
 
+    @property
+    def identity(self) -> str:
+        """A text that is equal for two settings that lead to the same objects, and empty for the zones."""
+        return self.url and f"{self.url.rstrip('/')} {self.endpoint.rstrip('/')}".strip()
+
     def describe_location(self) -> dict[str, str | bool]:
         """Return the fields that decide whether two backends are equal. Each is named like its setting."""
         return {one.name: getattr(self, one.name) for one in dataclasses.fields(self) if one.compare}

@@ -8,6 +8,7 @@ import math
 import time
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass
+from typing import Any
 from zlib import crc32
 
 from aurora_mysql.errors import StorageError
@@ -96,6 +97,14 @@ class ClockRecord:
             raise StorageError(f"the clock record can't be stored: {errors[0]}")
         self._written = recorded
 
+    def export(self) -> str:
+        """Return the history up to now for another region's :meth:`mirror`, or "" if it is unknown."""
+        return "" if (history := self.read_history()) is None else json.dumps(asdict(history))
+
+    def mirror(self, exported: str) -> None:
+        """Store the history of the region whose commits this one copies. Raises like :meth:`write`."""
+        self.write(RecordedClock(self.read_version() + 1, "", _parse_history(json.loads(exported))))
+
     def upload(self) -> None:
         """Copy the jumps that this process has recorded to the bucket. Raises OSError or StorageError."""
         if (recorded := self._written) is None:
@@ -136,11 +145,15 @@ class ClockRecord:
         if crc32(str(document["body"]).encode()) != document["crc32"]:
             raise ValueError("wrong checksum")
         values = json.loads(document["body"])
-        periods = tuple(Period(**period) for period in values["history"]["periods"])
-        spans = tuple(Span(**span) for span in values["history"].get("spans", ()))
-        history = ClockHistory(**{**values["history"], "periods": periods, "spans": spans})
+        history = _parse_history(values["history"])
         is_own = document["cluster_id"] == self._cluster_id
         return RecordedClock(values["version"], values["machine"], history) if is_own else None
+
+
+def _parse_history(values: dict[str, Any]) -> ClockHistory:
+    periods = tuple(Period(**period) for period in values["periods"])
+    spans = tuple(Span(**span) for span in values.get("spans", ()))
+    return ClockHistory(**{**values, "periods": periods, "spans": spans})
 
 
 def _select_jumps(recorded: RecordedClock) -> object:

@@ -118,11 +118,12 @@ class CheckpointStore:
         Raises:
             StorageError: fewer than two stores accepted it, or it is of another history; earlier checkpoints stay.
         """
-        # Once every zone has it, and a newer one exists, nothing compares it with the volume again.
-        if self._foreign.select([checkpoint]):
-            raise StorageError(f"the checkpoint at LSN {checkpoint.lsn} is of another history")
         # Concurrent publishers could leave different manifests for one LSN, and the chunks of only one of them.
         with self.lock("publishing"), self.lock("alone") as check:
+            # Once every zone has it, and a newer one exists, nothing compares it with the volume again. The log may
+            # have restarted during the wait for the lock.
+            if self._foreign.select([checkpoint]):
+                raise StorageError(f"the checkpoint at LSN {checkpoint.lsn} is of another history")
             self._check_pinned(checkpoint)
             self.check_history()
             self.set_aside_foreign()

@@ -29,8 +29,13 @@ def reencode(state: Checkpoint, source: ChunkStore, target: ChunkStore, progress
         target.put_index(chunks)
         progress(len(index))
     if runs is not None:
-        runs = reseal_runs(runs, source, target, progress)
-        runs = dataclasses.replace(runs, redo=tuple(copies[name] for name in runs.redo))
+
+        def put_parts(parts: Sequence[tuple[str, bytes]]) -> None:
+            target.put_parts(parts, is_required=True)
+            progress(len(parts))
+
+        runs = reseal_runs(runs, source, target.codec.run_secret, put_parts)
+        runs = dataclasses.replace(runs, redo=tuple(copies[name] for name in runs.redo), read_index=target.read_index)
     return dataclasses.replace(
         state,
         chunks=chunks,

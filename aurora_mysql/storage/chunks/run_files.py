@@ -6,7 +6,7 @@ import base64
 import math
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 
@@ -66,9 +66,11 @@ def attach_chunks(store: Store, chunks: ChunkStore, monitor: FetchMonitor | None
 
 
 def reseal_runs(
-    runs: SharedRuns, source: ChunkStore, target: ChunkStore, progress: Callable[[int], None]
+    runs: SharedRuns, source: ChunkStore, run_secret: bytes, put_parts: Callable[[Sequence[tuple[str, bytes]]], None]
 ) -> SharedRuns:
-    """Copy the files of `runs` under new names and the key of `target`, without pages. One file at a time is in memory.
+    """Pass the files of `runs` to `put_parts`, with new names and `run_secret`, and without pages.
+
+    One file at a time is in memory.
 
     Raises:
         StorageError: a part is lost or damaged, or too few stores accepted one.
@@ -79,17 +81,16 @@ def reseal_runs(
         files[name] = name_part(name, part + 1)
         unwritten.append((name_part(name, part), data))
         if len(unwritten) >= _PARTS_PER_WRITE:
-            target.put_parts(unwritten, is_required=True)
+            put_parts(unwritten)
             unwritten.clear()
-        progress(1)
 
     try:
         with open(create_memory_file("resealed-runs"), "r+b") as file:
             store = Store(file, source.codec.run_secret, _CACHE_BYTES, sys.maxsize)
         attach_chunks(store, source)
-        root = store.reseal_shared(base64.b64decode(runs.root), target.codec.run_secret, write)
+        root = store.reseal_shared(base64.b64decode(runs.root), run_secret, write)
     except (StoreError, FetchError) as error:
         raise StorageError(f"the runs can't be copied: {error}") from None
-    target.put_parts(unwritten, is_required=True)
+    put_parts(unwritten)
     text = base64.b64encode(root).decode()
-    return replace(runs, root=text, files=tuple(files.values()), index=(), read_index=target.read_index)
+    return replace(runs, root=text, files=tuple(files.values()), index=())

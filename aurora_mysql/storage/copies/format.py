@@ -11,7 +11,7 @@ from pathlib import Path
 from zlib import crc32
 
 from aurora_mysql.errors import CorruptRecordError, VolumeFormatError
-from aurora_mysql.storage.quorum.epochs import EpochHistory
+from aurora_mysql.storage.quorum.epochs import EpochHistory, LogBase
 from aurora_mysql.storage.quorum.layout import Record
 from aurora_mysql.storage.quorum.membership import Membership
 from aurora_mysql.util.lsn import Lsn
@@ -194,6 +194,8 @@ def encode_history(history: EpochHistory) -> bytes:
     document: dict[str, object] = {} if history.membership is None else {**history.membership.to_json()}
     if history.writer_ids:  # earlier releases ignore this key, and in version 1 the whole document
         document["writers"] = history.writer_ids
+    if history.base is not None:  # only a cluster with the format "regions" has one
+        document["base"] = history.base
     if document:
         body += json.dumps(document).encode()
     return body + _CRC.pack(crc32(body))
@@ -209,7 +211,8 @@ def decode_history(data: bytes) -> EpochHistory:
     entries = tuple(_ENTRY.unpack_from(data, _HISTORY.size + n * _ENTRY.size) for n in range(count))
     document = json.loads(data[_HISTORY.size + count * _ENTRY.size : -4] or b"{}")
     membership = None if version < MEMBERSHIP_VERSION else Membership.from_json(document)
-    return EpochHistory(entries, membership, tuple(document.get("writers", ())))
+    base = LogBase(*document["base"]) if "base" in document else None
+    return EpochHistory(entries, membership, tuple(document.get("writers", ())), base)
 
 
 def encode_start(lsn: Lsn) -> bytes:

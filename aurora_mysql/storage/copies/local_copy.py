@@ -150,6 +150,8 @@ class LocalCopy:
     def write_history(self, history: EpochHistory) -> None:
         """Store `history`. Each epoch has its own file, so a stalled writer can't overwrite a later writer's."""
         name = f"epochs-{history.epoch:010d}"
+        if history.base is not None:
+            self._forget_earlier_truncation(history)
         write_atomically(self.disk, cached_path(self.path, name), encode_history(history))
         names = self.disk.names(self.path)
         if name not in names:
@@ -157,6 +159,16 @@ class LocalCopy:
         for other in names:
             if _is_history(other) and other < name:
                 self.disk.remove(cached_path(self.path, other))
+
+    def _forget_earlier_truncation(self, history: EpochHistory) -> None:
+        """Remove the truncation points of the log from before a restart, which may be above the new records."""
+        with contextlib.suppress(CorruptRecordError):  # an empty copy has no history
+            if self.read_history().base_epoch >= history.base_epoch:
+                return
+        # The refill of a copy has recorded its tail in the new log.
+        for name in ("start", "tail") if self.is_complete() else ("start",):
+            if self.disk.exists(path := cached_path(self.path, name)):
+                self.disk.remove(path)
 
     # -- segments ---------------------------------------------------------------------------------------------------
 

@@ -26,6 +26,14 @@ class Term(NamedTuple):
     writer_id: int
 
 
+class LogBase(NamedTuple):
+    """The writer of `epoch` has restarted the log after the commit at `lsn`, which has `time_us` unless that is 0."""
+
+    epoch: int
+    lsn: Lsn
+    time_us: int
+
+
 def is_same_term(one: Term | None, other: Term | None) -> bool:
     if one is None or other is None:
         return one is other
@@ -44,6 +52,12 @@ class EpochHistory:
     membership: Membership | None = None
     #: One for each entry. Unknown ones at the end may be missing.
     writer_ids: tuple[int, ...] = ()
+    #: The last restart (volume/restart.py), which has made the records of all earlier epochs void.
+    base: LogBase | None = None
+
+    @property
+    def base_epoch(self) -> int:
+        return 0 if self.base is None else self.base.epoch
 
     @cached_property
     def terms(self) -> tuple[Term, ...]:
@@ -85,12 +99,13 @@ class EpochHistory:
 
     def is_void_segment(self, writer_epoch: int, start_lsn: Lsn) -> bool:
         """Return whether a segment that `writer_epoch` started at `start_lsn` lies above a later truncation."""
-        return any(epoch > writer_epoch and start <= start_lsn for epoch, start in self.entries)
+        is_truncated = any(epoch > writer_epoch and start <= start_lsn for epoch, start in self.entries)
+        return is_truncated or writer_epoch < self.base_epoch
 
     def with_epoch(self, epoch: int, start_lsn: Lsn) -> EpochHistory:
         """Return this history with a new last epoch, without the entries that then cover no LSN."""
         kept = tuple(entry for entry in self.entries if entry[1] < start_lsn)
-        return EpochHistory((*kept, (epoch, start_lsn)), self.membership, self.writer_ids[: len(kept)])
+        return replace(self, entries=(*kept, (epoch, start_lsn)), writer_ids=self.writer_ids[: len(kept)])
 
     def with_writer(self, writer_id: int) -> EpochHistory:
         """Return this history with `writer_id` as the writer of its last epoch."""
@@ -119,7 +134,7 @@ class EpochHistory:
     def agrees_until(self, other: EpochHistory, lsn: Lsn) -> bool:
         """Return whether the two histories give every record up to `lsn` to the same writer."""
         first_lsn = self.find_divergence(other)
-        return first_lsn is None or first_lsn > lsn
+        return self.base == other.base and (first_lsn is None or first_lsn > lsn)
 
     def find_collision(self, other: EpochHistory) -> Lsn | None:
         """Return the start of the first epoch whose number `other` has for another writer, or None."""

@@ -393,6 +393,8 @@ class CopyWriter[C: (LocalCopy, RemoteCopy)](ABC):
     def _compare_history(self) -> bool:
         """Set aside the copy's acknowledged commits that the log lacks. Return True if the copy must be formatted."""
         own, history = self.copy.read_history(), self._owner.history
+        if own.base_epoch < history.base_epoch:
+            return False  # the copy has missed a restart, which has given up its records on purpose
         if (discarded := find_discarded(self.copy, own, history)) is not None:
             self.discarded.set_aside(discarded)
         return has_colliding_records(self.copy, own, history)

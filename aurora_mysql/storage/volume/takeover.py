@@ -158,11 +158,11 @@ class Takeover:
         return [answer for answer in self._runtime.run_all(work, copies, enough, _GRACE_S) if answer is not None]
 
 
-def fence_writers(root: Path, cluster_id: str) -> None:
+def fence_writers(root: Path, cluster_id: str) -> TakeoverResult:
     """Keep every present writer of the volume from committing, and open no epoch. Raises like :meth:`Takeover.run`."""
     layout = default_layout(root)
     takeover = Takeover(root, Membership.initial(layout, root), cluster_id, LOCAL_DISK, THREADS, get_locator(root))
-    takeover.run(LocationHintFiles(layout).load(), 0)
+    return takeover.run(LocationHintFiles(layout).load(), 0)
 
 
 def _former_members(reports: dict[CopyLayout, CopyReport], locations: Sequence[CopyLayout]) -> list[CopyReport]:

@@ -49,16 +49,14 @@ def _describe_oldest_view(status: ReplicaStatus) -> tuple[Lsn | None, Lsn | None
     ("OLDEST_READ_VIEW_TRX_ID", UBIGINT),
 ])  # fmt: skip
 def _region_status(scan: Scan) -> list[Row]:
-    """Return one row per region, from its least lagging instance. As in Aurora, the writer's region has lag -1."""
-    rows: dict[str, Row] = {}
-    instances = scan.services.cluster.regional_status()
-    for db in sorted(instances, key=lambda db: db.status.lag_ms):
-        views = (other.status.oldest_view_lsn for other in instances if other.region == db.region)
-        oldest_lsn = min(filter(None, views), default=None)
-        lag_ms = db.status.lag_ms or -1.0
-        measured = to_datetime(db.status.last_update_us / 1e6, scan.ctx.settings.tzinfo)
-        rows.setdefault(db.region, (db.region, db.lsn, lag_ms, lag_ms, measured, oldest_lsn))
-    return list(rows.values())
+    """Return one row per region. As in Aurora, the writer's region has lag -1."""
+    rows: list[Row] = []
+    for region in scan.services.cluster.list_regions():
+        oldest_lsn = min(filter(None, (status.oldest_view_lsn for status, _ in region.instances)), default=None)
+        lag_ms = -1.0 if region.is_primary else region.lag_ms
+        measured = to_datetime(region.measured_us / 1e6, scan.ctx.settings.tzinfo)
+        rows.append((region.name, region.lsn, lag_ms, lag_ms, measured, oldest_lsn))
+    return rows
 
 
 @INFORMATION_SCHEMA.table("aurora_global_db_instance_status", [
@@ -68,9 +66,10 @@ def _region_status(scan: Scan) -> list[Row]:
 ])  # fmt: skip
 def _instance_status(scan: Scan) -> list[Row]:
     return [
-        (db.status.server_id, db.status.session_id, db.region, db.lsn, db.lsn, *_describe_oldest_view(db.status),
-         db.status.lag_ms)
-        for db in scan.services.cluster.regional_status()
+        (status.server_id, status.session_id, region.name, region.lsn, lsn, *_describe_oldest_view(status),
+         max(status.lag_ms, region.lag_ms or 0.0))
+        for region in scan.services.cluster.list_regions()
+        for status, lsn in region.instances
     ]  # fmt: skip
 
 

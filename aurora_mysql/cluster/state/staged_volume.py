@@ -1,4 +1,4 @@
-"""Build a new volume from a reader's data when a secondary region is promoted."""
+"""Build a new volume beside the present one, and switch to it."""
 
 from __future__ import annotations
 
@@ -6,13 +6,12 @@ import itertools
 import shutil
 from pathlib import Path
 
-from aurora_mysql.cluster.state.data_dir import DataDir
+from aurora_mysql.cluster.state.data_dir import ClusterState, DataDir
 from aurora_mysql.network.roster import ZONES
 from aurora_mysql.storage.copies.local_copy import create_volume
 from aurora_mysql.storage.quorum.layout import default_layout
 from aurora_mysql.util import path_checks
 from aurora_mysql.util.durable_files import sync_directory
-from aurora_mysql.util.lsn import Lsn
 
 
 def staging_dir(directory: DataDir) -> Path:
@@ -31,9 +30,9 @@ def begin(directory: DataDir) -> None:
             shutil.copytree(old, new)
 
 
-def add_copies(directory: DataDir, cluster_id: str, lsn: Lsn) -> None:
-    """Create redo copies that continue after the staged checkpoint at `lsn`."""
-    create_volume(staging_dir(directory), default_layout(staging_dir(directory)), cluster_id, first_lsn=lsn + 1)
+def add_copies(directory: DataDir, cluster_id: str) -> None:
+    """Create the redo copies of an empty database."""
+    create_volume(staging_dir(directory), default_layout(staging_dir(directory)), cluster_id)
 
 
 def finish(directory: DataDir) -> None:
@@ -50,3 +49,15 @@ def finish(directory: DataDir) -> None:
     if path_checks.exists(staging_dir(directory)):
         staging_dir(directory).rmdir()
     sync_directory(root)
+
+
+def clear_instances(directory: DataDir, state: ClusterState) -> None:
+    """Delete the instances' files, which may be ahead of the new log. Commits that were set aside stay."""
+    for path in filter(path_checks.exists, (directory.instance(spec.id) for spec in state.members)):
+        # The directory stays, as it may be a mount point or a link.
+        for entry in set(path.iterdir()) - {path / "lost+found", *path.glob("discarded-*")}:
+            if path_checks.is_dir(entry) and not path_checks.is_symlink(entry):
+                shutil.rmtree(entry)
+            else:
+                entry.unlink()
+        sync_directory(path)
