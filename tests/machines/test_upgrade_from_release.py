@@ -13,10 +13,12 @@ import pytest
 from aurora_mysql import __version__
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.process_versions import PREVIOUS_RELEASE, UPGRADE_ADVICE
+from aurora_mysql.encryption.local_key import create_key_file
 from aurora_mysql.util.formats import READABLE_FORMATS, ClusterFormats, FormatState
 from tests.support.cluster import wait_for
 from tests.support.installation import install
 from tests.support.machines.fleet import Fleet
+from tests.support.machines.regions import wait_following
 from tests.support.skips import needs_programs
 from tests.support.upgrade_load import UpgradeLoad
 
@@ -95,3 +97,33 @@ def test_machines_of_an_older_release_must_all_stop(tmp_path: Path, refused_rele
         fleet[3].begin()
         refusal = f"or later on {fleet[3].name}"
         wait_for(lambda: refusal in DataDir(fleet[1].data_dir).log("machine.gateway").read_text(), 60, "the refusal")
+
+
+@needs_programs("git")
+def test_the_second_region_of_a_release_is_converted(
+    tmp_path: Path, installed_release: Path, working_tree: Path
+) -> None:
+    create_key_file(key := tmp_path / "cluster.key")
+    rows = "SELECT i FROM d.t ORDER BY i"
+    with closing(Fleet(tmp_path, f'{CONFIG}[encryption]\nkey = "local:{key}"\n')) as fleet:
+        for number in (1, 2, 3):
+            install(installed_release, tmp_path / f"site-{number}")
+            fleet[number].environment = {"PYTHONPATH": str(tmp_path / f"site-{number}"), "PYTHONSAFEPATH": "1"}
+        fleet.bootstrap("--region", "east")
+        fleet.join(2, 3, arguments=("--region", "west"))
+        for sql in ("CREATE DATABASE d", "CREATE TABLE d.t (i INT PRIMARY KEY)", "INSERT INTO d.t VALUES (0)"):
+            fleet.query(1, sql)
+        server_id = fleet.query(1, "SELECT @@server_uuid")
+        for number in (1, 2, 3):
+            install(working_tree, tmp_path / f"site-{number}")
+            fleet[number].run("upgrade")
+            fleet.eventually(1, f"INSERT INTO d.t VALUES ({number})")
+        wait_following(fleet[1], fleet[2], 120)
+        west = fleet.wait_healthy(2, 120)
+        assert {copy["machine"] for copy in west["volume"]["copies"]} == {"machine-2", "machine-3"}
+        assert [one["name"] for one in fleet.wait_healthy(1)["machines"]["list"]] == ["machine-1"]
+        fleet[1].kill()
+        fleet[3].run("region", "promote")
+        assert fleet.eventually(2, rows) == [(0,), (1,), (2,), (3,)]
+        assert fleet.query(3, "SELECT @@server_uuid", "reader") == server_id
+        fleet.assert_clean_logs()

@@ -24,7 +24,7 @@ from aurora_mysql.cluster.fleet.sidecars import SIDECARS
 from aurora_mysql.cluster.fleet.signed_messages import read_secret
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import DataDir
-from aurora_mysql.cluster.state.peer_list import parse_peers
+from aurora_mysql.cluster.state.peer_list import parse_addresses, parse_peers
 from aurora_mysql.cluster.state.waiting_reason import WaitingReason
 from aurora_mysql.errors import AuroraError, ConfigError
 from aurora_mysql.network import certificates
@@ -201,7 +201,7 @@ class PeerBootstrap:
         key, refusals = certificates.new_key(), []
         request = joining.build_request(self._config, own, key)
         request |= {"position": self._peers.index(own.address), "is_first": True}
-        for address in parse_peers(self._config.primary_peers):
+        for address in parse_addresses(self._config.primary_peers):
             try:
                 state = (await client.fetch_states([address]))[address]
                 if isinstance(state, str) or state.get("region") in (None, own.region):

@@ -310,7 +310,7 @@ class FleetRequests:
             "held_up": "" if is_settled else find_blocking_reason(roster, states, holder, health.error),
             "etcd": health.summary,
             "etcd_available": not health.error,
-            "is_standalone": len(rows) == 1 and not roster.is_recreated and not self._group.config.peers,
+            "is_standalone": len(rows) == 1 and not roster.is_recreated and not fleet.expects_three_machines,
             "list": rows,
         }
 

@@ -22,6 +22,7 @@ from aurora_mysql.cluster.process.status import list_process_statuses
 from aurora_mysql.cluster.process.status_document import ProcessStatus
 from aurora_mysql.cluster.state.format_activation import MachineFormats, find_readable
 from aurora_mysql.cluster.state.manager_problems import read_manager_problems
+from aurora_mysql.cluster.state.peer_list import parse_peers
 from aurora_mysql.errors import StorageError
 from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.network.region_map import RegionMap
@@ -170,6 +171,15 @@ class FleetState:
         if now_s - self._last_check_s > self._silence_s - MAX_HOLD_S:
             self._awake_since_s = now_s
         self._last_check_s = now_s
+
+    @property
+    def expects_three_machines(self) -> bool:
+        """True if `[machines] peers` has one for each zone. In a list that regions share, only the first is sure to."""
+        peers, regions = parse_peers(self._group.config.peers), self.node_dir.regions
+        is_shared = (
+            regions is not None and regions.own != regions.first_region and any(map(regions.find_by_address, peers))
+        )
+        return len(peers) > 1 and not is_shared
 
     @property
     def may_fail_over(self) -> bool:

@@ -272,6 +272,7 @@ class InstanceRequests:
         return True
 
     async def _start_backtrack(self, to: str, id: str = "", kept_user: str = "") -> bool:
+        self._role_changes.require_term()
         self._backtracks.start(to, request_id=id, kept_user=kept_user)
         return True
 

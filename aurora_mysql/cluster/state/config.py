@@ -46,7 +46,7 @@ from aurora_mysql.cluster.state.config_sections import (
 from aurora_mysql.cluster.state.config_values import Value, expand_path, read_text
 from aurora_mysql.cluster.state.etcd_urls import parse_etcd_urls
 from aurora_mysql.cluster.state.memory_shares import MIN_TOTAL_BYTES
-from aurora_mysql.cluster.state.peer_list import parse_peers
+from aurora_mysql.cluster.state.peer_list import parse_addresses, parse_peers
 from aurora_mysql.cluster.state.webhook_urls import parse_destinations
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.network.firewall import Rule
@@ -513,7 +513,7 @@ class ClusterConfig:
     machine_region: str = MACHINES.add("", key="region", check=rules.check_machine_region)
     """The name of this machine's [region](operate/disaster-recovery.md), like `--region`. It is fixed when the machine
     joins. The default for a new cluster is `main`."""
-    primary_peers: str = MACHINES.add("", check=parse_peers)
+    primary_peers: str = MACHINES.add("", check=parse_addresses)
     """The addresses of another region's machines, separated by commas. If the `peers` create a cluster, they create a
     secondary of that region's. An existing cluster ignores this setting."""
     headless: bool = MACHINES.add(False)

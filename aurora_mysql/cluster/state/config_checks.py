@@ -19,6 +19,7 @@ from aurora_mysql.cluster.state.config import (
 )
 from aurora_mysql.cluster.state.config_declarations import Kind
 from aurora_mysql.cluster.state.config_values import check_address
+from aurora_mysql.cluster.state.peer_list import parse_peers
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.sql.context.variables.log_variables import split_list
 from aurora_mysql.sql.context.variables.password_variables import MAX_DICTIONARY_BYTES
@@ -103,6 +104,7 @@ def _check_passwords(config: ClusterConfig) -> None:
 
 
 def _check_peers(config: ClusterConfig) -> None:
+    parse_peers(config.peers, may_be_alone=bool(config.machine_region))
     if bool(config.peers) != bool(config.secret_file):
         raise ConfigError("[machines] peers and secret_file must be set together")
     if not (source := config.restore_from):

@@ -17,14 +17,20 @@ def normalize_address(address: str) -> str:
     return str(ipaddress.ip_address(address)) if is_ip_address(address) else address.lower().removesuffix(".")
 
 
-def parse_peers(text: str) -> tuple[str, ...]:
-    """Return the addresses in order, or none for an empty text. Raises ConfigError."""
+def parse_addresses(text: str, key: str = "primary_peers") -> tuple[str, ...]:
+    """Return the addresses of the setting `key` in order, or none for an empty text. Raises ConfigError."""
     peers = tuple(map(normalize_address, text.replace(",", " ").split()))
     for peer in peers:
         if not (is_host_name(peer) or (is_ip_address(peer) and not ipaddress.ip_address(peer).is_unspecified)):
-            raise ConfigError(f"[machines] peers has {peer!r}; list IP addresses or host names, without ports")
+            raise ConfigError(f"[machines] {key} has {peer!r}; list IP addresses or host names, without ports")
         if peers.count(peer) > 1:
-            raise ConfigError(f"[machines] peers has {peer} twice")
-    if text and not len(ZONES) <= len(peers) <= MAX_PEERS:
+            raise ConfigError(f"[machines] {key} has {peer} twice")
+    return peers
+
+
+def parse_peers(text: str, *, may_be_alone: bool = True) -> tuple[str, ...]:
+    """Return the `peers` like :func:`parse_addresses`. Only a named region `may_be_alone`, with one machine."""
+    peers = parse_addresses(text, "peers")
+    if text and not len(ZONES) <= len(peers) <= MAX_PEERS and not (may_be_alone and len(peers) == 1):
         raise ConfigError(f"[machines] peers must list {len(ZONES)} to {MAX_PEERS} machines, not {len(peers)}")
     return peers

@@ -38,7 +38,7 @@ async def wait_until_in_quorum(group: InstanceGroup, fleet: FleetState, send: Se
 async def _describe_unready(group: InstanceGroup, fleet: FleetState, send: Send) -> str:
     view = fleet.view()
     writer = "" if fleet.writer is None else fleet.writer.machine
-    if reason := readiness.describe_unready(view, writer, fleet.etcd.health, has_peers=bool(group.config.peers)):
+    if reason := readiness.describe_unready(view, writer, fleet.etcd.health, has_peers=fleet.expects_three_machines):
         return reason
     volume = await send(SupervisorRpc.volume())
     if volume is None or not readiness.has_current_copies(view.roster, view.own, volume["copies"]):

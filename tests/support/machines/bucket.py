@@ -7,6 +7,9 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+import boto3
+from botocore.config import Config
+
 from tests.support.cluster import wait_for
 from tests.support.machines.network import CLIENT, Network, address
 from tests.support.object_store import BUCKET, CREDENTIALS
@@ -27,3 +30,11 @@ def serve_bucket(network: Network) -> Iterator[None]:
             yield
         finally:
             server.kill()
+
+
+def delete_objects(network: Network, prefix: str) -> int:
+    """Delete the objects below `prefix`, and return their number."""
+    keys = {name.lower(): value for name, value in CREDENTIALS.items() if "ACCESS_KEY" in name}
+    with network.inside():
+        bucket = boto3.resource("s3", "us-east-1", endpoint_url=STORE, config=Config(proxies={}), **keys).Bucket(BUCKET)
+        return sum(len(answer["Deleted"]) for answer in bucket.objects.filter(Prefix=prefix).delete())

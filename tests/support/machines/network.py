@@ -99,8 +99,8 @@ class Network:
     def _nft(self, host: int, text: str) -> None:
         subprocess.run(self.command(host, "nft", "-f", "-"), input=text, text=True, check=True)
 
-    def delay(self, host: int, delay_ms: float) -> None:
-        """Delay every packet to and from `host` by `delay_ms`."""
+    def delay(self, host: int, delay_ms: float, *neighbours: int) -> None:
+        """Delay every packet to and from `host` by `delay_ms`. Its `neighbours` are behind the same link."""
         if not delay_ms:
             self._ip(CLIENT, f"link set port{host} master switch")
             return
@@ -112,7 +112,7 @@ class Network:
         wait_for((self._directory / hub / "ctl").exists, 10, "the hub")
         self._run("wirefilter", "-v", f"{self._directory / hub}:tap://{far}", "-d", f"{delay_ms:g}")
         self._ip(CLIENT, f"link set {spur} up", f"link set {near} master {spur} up", f"link set {far} master switch up")
-        self._ip(CLIENT, f"link set port{host} master {spur}")
+        self._ip(CLIENT, *(f"link set port{one} master {spur}" for one in (host, *neighbours)))
 
     def _run(self, *words: str) -> None:
         quiet = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
