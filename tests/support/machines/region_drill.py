@@ -136,7 +136,9 @@ class RegionDrill:
         victim, mark = fleet.find_leader(self._rng.choice(REGIONS)), self._rng.choice(["stopped listening", "from LSN"])
         count = old.logs().count(mark)
         with old.spawn("region", "switch", self._secondary) as command:
-            wait_for(lambda: old.logs().count(mark) > count or command.poll() is not None, _TIMEOUT_S, mark, 0.002)
+            wait_for(
+                lambda: old.logs().count(mark) > count or command.poll() is not None, _TIMEOUT_S, mark, every_s=0.002
+            )
             victim.kill()
             command.communicate(timeout=_TIMEOUT_S)
         victim.begin()
@@ -176,7 +178,9 @@ class RegionDrill:
         self._load.wait_for_commits()
         count = leader.logs().count(mark := "is the primary of generation")
         with leader.spawn("region", "promote") as command:
-            wait_for(lambda: leader.logs().count(mark) > count or command.poll() is not None, _TIMEOUT_S, mark, 0.002)
+            wait_for(
+                lambda: leader.logs().count(mark) > count or command.poll() is not None, _TIMEOUT_S, mark, every_s=0.002
+            )
             leader.kill()
             command.communicate(timeout=_TIMEOUT_S)
         fleet.start_region(self._secondary)
@@ -188,7 +192,7 @@ class RegionDrill:
 
         count = count_marks()
         fleet.network.heal()
-        wait_for(lambda: count_marks() > count, _TIMEOUT_S, mark, 0.002)
+        wait_for(lambda: count_marks() > count, _TIMEOUT_S, mark, every_s=0.002)
         self._crash(old)
 
     # -- steps --------------------------------------------------------------------------------------------------------
@@ -228,7 +232,9 @@ class RegionDrill:
         for region in (self._primary, self._secondary):
             fleet.start_region(region)
         secondary = fleet.first(self._secondary)
-        wait_for(lambda: describe_region(secondary).get("state") == "following", _TIMEOUT_S, "the secondary", 0.2)
+        wait_for(
+            lambda: describe_region(secondary).get("state") == "following", _TIMEOUT_S, "the secondary", every_s=0.2
+        )
 
     def _check(self, *, may_lose: bool) -> None:
         fleet, secondary = self._fleet, self._fleet.first(self._secondary)
