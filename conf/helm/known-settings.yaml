@@ -20,4 +20,4 @@ logs: ["server_audit_logging", "server_audit_events", "server_audit_incl_users",
 load: ["enabled", "retention_s", "max_bytes"]
 cloudwatch: ["exports", "region", "endpoint"]
 manager: ["enabled", "host", "port", "region", "tls_cert", "tls_key", "iam_authentication", "provisioning", "cluster_network", "cluster_backups", "snapshot_export_bytes", "dns_zone", "dns_host", "dns_port", "dns_servers", "dns_certificates", "notification_destinations", "notification_ca"]
-machines: ["peers", "secret_file", "remove_lost_after_s", "port", "etcd", "etcd_user", "etcd_password", "etcd_ca", "etcd_cert", "etcd_key"]
+machines: ["peers", "secret_file", "region", "primary_peers", "headless", "remove_lost_after_s", "port", "etcd", "etcd_user", "etcd_password", "etcd_ca", "etcd_cert", "etcd_key"]
