@@ -73,6 +73,16 @@ restore:
   # A time, such as "2026-12-31T09:14:00Z", or "now".
   to: now
 
+# Makes the release one region of a global database. See "A second region" in docs/operate/kubernetes.md.
+region:
+  # This is fixed when the cluster is created. The default is "main".
+  name: ""
+  # The addresses of pods 0 to 2 of another region, such as db-0.db-peers.shop.svc.east.local. A new cluster becomes a
+  # secondary of that region, and needs its secret in `peers.existingSecret`. An existing cluster ignores the list.
+  primaryPeers: []
+  # While the region is a secondary, its Services lead to no instance.
+  headless: false
+
 postgresql:
   # Adds the Services NAME-postgresql and NAME-postgresql-reader.
   enabled: false
@@ -90,7 +100,7 @@ services:
   postgresql-reader: {type: ClusterIP, port: 5432}
   console: {type: ClusterIP, port: 3309}
 
-# The cluster's DNS domain. It is part of the pods' addresses, which can't be changed later.
+# The cluster's DNS domain. It is part of the pods' addresses, which can't be changed later, and which other regions must resolve.
 clusterDomain: cluster.local
 
 # How pods 0 to 2 are spread: "required" keeps a pod pending until it has a node or zone of its own, and "preferred" doesn't.

@@ -7,6 +7,7 @@ import os
 import shutil
 import subprocess
 import sys
+import tomllib
 from pathlib import Path
 from typing import Any
 
@@ -17,6 +18,7 @@ from cryptography.x509.verification import PolicyBuilder, Store
 
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.config_file import load_config
+from aurora_mysql.cluster.state.peer_list import parse_peers
 from aurora_mysql.encryption.local_key import LocalKey
 from tests.support.cluster import ROOT
 
@@ -28,10 +30,13 @@ CHART = ROOT / "conf/helm"
 ALERTS = (ROOT / "conf/alerts.yml").read_text()
 EXISTING = {kind: {"existingSecret": f"own-{kind}"} for kind in ("admin", "peers", "encryption", "tls")}
 BUCKET = {"url": "s3://backups/new", "endpoint": "https://s3.example", "existingSecret": "s3", "existingCaSecret": "ca"}
+EAST = [f"db-{number}.db-peers.shop.svc.east.local" for number in range(3)]
+WEST = {"name": "west", "primaryPeers": EAST}
 VALUE_SETS = {
     "defaults": {},
     "restore": {**EXISTING, "backup": BUCKET, "restore": {"from": "s3://backups/old", "to": "2026-12-31T09:14:00Z"}},
     "unencrypted": {**EXISTING, "encryption": {"enabled": False}, "tls": {"required": False}, "resources": None},
+    "secondary": {**EXISTING, "backup": BUCKET, "region": {**WEST, "headless": True}},
     "maintenance": {**EXISTING, "maintenance": True},
     "large": {
         **EXISTING,
@@ -182,6 +187,35 @@ def test_a_release_without_the_values_of_the_console_keeps_its_pods(defaults: Ob
     assert not load_settings(objects, tmp_path).manager
 
 
+@pytest.mark.parametrize(
+    ("region", "expected"),
+    [
+        ({"name": "1"}, ("1", (), False)),
+        (WEST, ("west", tuple(EAST), False)),
+        ({**WEST, "primaryPeers": ["10.0.0.1", "fd00::2", "C."]}, ("west", ("10.0.0.1", "fd00::2", "c"), False)),
+        ({**WEST, "headless": True}, ("west", tuple(EAST), True)),
+    ],
+)
+def test_a_release_can_be_a_region(region: dict[str, Any], expected: tuple[object, ...], tmp_path: Path) -> None:
+    config = load_settings(render({**EXISTING, "region": region}), tmp_path)
+    assert (config.machine_region, parse_peers(config.primary_peers), config.headless) == expected
+
+
+def test_a_release_without_the_values_of_a_region_keeps_its_pods(defaults: Objects) -> None:
+    assert find_pod(render({"region": None})) == find_pod(defaults)
+    machines = tomllib.loads(find_config(defaults)["data"]["cluster.toml"])["machines"]
+    assert machines.keys() == {"peers", "port", "remove_lost_after_s", "secret_file"}
+
+
+def test_a_secondary_is_reachable_during_its_seed_and_has_the_services_for_a_promotion(defaults: Objects) -> None:
+    objects = render(VALUE_SETS["secondary"])
+    services = {name: item for name, item in objects.items() if name.startswith("Service/")}
+    assert services == {name: item for name, item in defaults.items() if name.startswith("Service/")}
+    assert services["Service/db-peers"]["spec"]["publishNotReadyAddresses"]
+    [container] = find_pod(objects)["spec"]["containers"]
+    assert [container[probe]["httpGet"]["path"] for probe in ("startupProbe", "livenessProbe")] == ["/live"] * 2
+
+
 def test_every_pod_is_a_peer_under_the_address_that_it_starts_with(objects: Objects, tmp_path: Path) -> None:
     count = objects["StatefulSet/db"]["spec"]["replicas"]
     addresses = [f"db-{number}.db-peers.shop.svc.cluster.local" for number in range(count)]
@@ -275,6 +309,14 @@ def test_alert_rules_arrive_unchanged() -> None:
         ({"restore": {"from": "s3://b/old"}}, "restore.from needs backup.url"),
         ({"restore": {"from": "s3://b/old"}, "backup": {"url": "s3://b/old/"}}, "restore.from needs backup.url"),
         ({"restore": {"from": "s3://b/old"}, "backup": {"url": "s3://b/new"}}, "needs its own key"),
+        ({"region": {"name": "West"}}, "region/name"),
+        ({"region": {**WEST, "primaryPeers": [f"{peer}:3310" for peer in EAST]}}, "region/primaryPeers"),
+        ({"region": {"primaryPeers": EAST}}, "needs region.name"),
+        ({"region": {**WEST, "primaryPeers": EAST[:1]}}, "at least three addresses"),
+        ({"region": WEST}, "needs peers.existingSecret"),
+        ({**EXISTING, "region": WEST, "clusterDomain": "east.local"}, "is an address of this release"),
+        ({**VALUE_SETS["restore"], "region": WEST}, "Remove restore.from"),
+        ({"settings": {"machines": {"primary_peers": "a, b, c"}}}, "primary_peers is set by the chart"),
         ({"prometheus": {"rules": "conf/alerts.yml"}}, "--set-file"),
     ],
 )

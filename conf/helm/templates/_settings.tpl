@@ -93,6 +93,16 @@ machines:
   port: 3310
   peers: ""
   secret_file: /etc/aurora-mysql/peers/secret
+  {{- /* A release without these values keeps its ConfigMap, and so its pods. */}}
+  {{- with (.Values.region).name }}
+  region: {{ toJson . }}
+  {{- end }}
+  {{- with (.Values.region).primaryPeers }}
+  primary_peers: {{ join ", " . | toJson }}
+  {{- end }}
+  {{- if (.Values.region).headless }}
+  headless: true
+  {{- end }}
 {{- if .Values.encryption.enabled }}
 encryption:
   key: local:/etc/aurora-mysql/encryption/key
@@ -116,8 +126,32 @@ chunk_store:
 {{- end }}
 {{- end -}}
 
+{{/* Fails if the pods of a secondary region would wait forever. */}}
+{{- define "aurora-mysql.checkPrimaryPeers" -}}
+{{- if not .Values.region.name -}}
+{{- fail "region.primaryPeers needs region.name: a name for this release's region that no other region has." -}}
+{{- end -}}
+{{- if lt (len .Values.region.primaryPeers) 3 -}}
+{{- fail "region.primaryPeers needs at least three addresses, such as those of the other region's pods 0 to 2." -}}
+{{- end -}}
+{{- range .Values.region.primaryPeers -}}
+{{- if lower . | trimSuffix "." | hasSuffix (print "." (include "aurora-mysql.podDomain" $)) -}}
+{{- fail (printf "region.primaryPeers has %s, which is an address of this release. The regions must differ in the release's name, the namespace or clusterDomain." .) -}}
+{{- end -}}
+{{- end -}}
+{{- if not .Values.peers.existingSecret -}}
+{{- fail "region.primaryPeers needs peers.existingSecret: a copy of the other region's Secret, because a generated one would be refused." -}}
+{{- end -}}
+{{- if .Values.restore.from -}}
+{{- fail "A secondary region gets its data from the primary. Remove restore.from, or region.primaryPeers." -}}
+{{- end -}}
+{{- end -}}
+
 {{/* All settings as JSON, with an empty list of peers, so that they don't change with the number of readers. */}}
 {{- define "aurora-mysql.settings" -}}
+{{- if (.Values.region).primaryPeers -}}
+{{- include "aurora-mysql.checkPrimaryPeers" . -}}
+{{- end -}}
 {{- if and .Values.restore.from (has (trimSuffix "/" .Values.backup.url) (list "" (trimSuffix "/" .Values.restore.from))) -}}
 {{- fail "restore.from needs backup.url: another, empty path for the new cluster's own backup." -}}
 {{- end -}}
@@ -136,7 +170,8 @@ chunk_store:
 {{- if not (has $key (get $known $section)) -}}
 {{- fail (printf "settings.%s.%s is not a setting. That section has: %s." $section $key (get $known $section | join ", ")) -}}
 {{- end -}}
-{{- if hasKey (get $fixed $section | default dict) $key -}}
+{{- $isOfRegion := and (eq $section "machines") (has $key (list "region" "primary_peers" "headless")) -}}
+{{- if or $isOfRegion (hasKey (get $fixed $section | default dict) $key) -}}
 {{- fail (printf "settings.%s.%s is set by the chart. See values.yaml for the values that affect it." $section $key) -}}
 {{- end -}}
 {{- $_ := set $merged $key $value -}}
