@@ -15,7 +15,7 @@ import pytest
 import yaml
 
 from tests.support.cluster import ROOT
-from tests.unit.test_chart import CHART, EXISTING, HELM
+from tests.unit.test_chart import CHART, EXISTING, HELM, WEST
 
 pytestmark = pytest.mark.skipif(HELM is None, reason="not installed: helm")
 
@@ -136,3 +136,9 @@ def test_the_default_tag_is_the_release_unless_the_pods_run_latest(
     pod, notes = render(running, values)
     assert pod["containers"][0]["image"] == f"aurora-mysql:{tag}"
     assert ("image tag `latest`" in notes) == (tag == "latest")
+
+
+def test_the_notes_of_a_secondary_do_not_offer_its_unused_password(render: Render) -> None:
+    (_, primary), (_, secondary) = render({}, {}), render({}, {"region": WEST})
+    assert "To print the password" in primary and "region list" not in primary
+    assert "To print the password" not in secondary and "db-0 -- aurora-mysql region list" in secondary

@@ -57,7 +57,7 @@ async def prepare_first_peer(config: ClusterConfig) -> None:
         for address in PEERS[1:]:
             await stack.enter_async_context(WaitingServer(replace(config, host=address), PEERS, address, "empty"))
         meeting = start._meet_peers(config, NodeOptions(PEERS[0]), TokenSource(), asyncio.Event(), may_create=True)
-        async with meeting as (own, cluster_id):
+        async with meeting as (own, cluster_id, _):
             await start.prepare_directory(
                 config, None, start.create_volume, print, own, TokenSource(), cluster_id=cluster_id
             )

@@ -15,14 +15,13 @@ def describe(phase: str, incarnation: str = "1", peers=PEERS) -> dict:
     return {"phase": phase, "peers": list(peers), "incarnation": incarnation}
 
 
-def member(cluster_id: str = "x", *, has_writer: bool = True, zones: int = 1, is_remote: bool = False) -> dict:
+def member(cluster_id: str = "x", *, has_writer: bool = True, zones: int = 1) -> dict:
     return {
         "phase": "member",
         "peers": [],
         "cluster_id": cluster_id,
         "has_writer": has_writer,
         "zones": zones,
-        "is_in_other_region": is_remote,
     }
 
 
@@ -77,7 +76,6 @@ def test_a_peer_joins_the_cluster_that_has_a_writer_without_waiting_for_the_othe
     [
         ({"c": {}, "d": {"zones": 0}}, "`aurora-mysql machine recover` on c"),
         ({"b": {}, "c": {}}, "stop the others, and run `aurora-mysql machine recover` on that one"),
-        ({"d": {"zones": 0, "is_remote": True}}, "`aurora-mysql region promote` on d"),
         ({"d": {"zones": 0}}, "set [chunk_store] restore_from"),
         ({"b": {"zones": 3}}, "has no writer that could admit this machine"),
     ],

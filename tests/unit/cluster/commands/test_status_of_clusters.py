@@ -139,7 +139,8 @@ def test_machines_show_the_quorums_that_lack_them_and_regions_the_clusters():
     assert describe(summarize(observe()))["m1"] == "unknown for shop"
     assert describe(is_complete=False)["m1"] == "not all are known"
     warning = "region west has no copy of the API's clusters: old, shop"
-    assert list_region_warnings(machines, [stopped, lacking]) == [warning]
+    regions = {"own": "main", "list": [{"name": "main"}, {"name": "west"}]}
+    assert list_region_warnings(regions, [stopped, lacking]) == [warning]
 
 
 def install(root: Path, states: dict[str, str], remote: tuple[str, ...] = ()) -> DataDir:

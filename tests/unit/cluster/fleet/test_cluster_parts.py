@@ -11,6 +11,7 @@ from unittest.mock import Mock
 import pytest
 
 from aurora_mysql.cluster.commands import machines as commands
+from aurora_mysql.cluster.commands.regions import RegionCommands
 from aurora_mysql.cluster.fleet import cluster_survey
 from aurora_mysql.cluster.fleet.cluster_parts import describe_missing_copies, read_parts
 from aurora_mysql.cluster.fleet.election import ElectionView
@@ -78,14 +79,15 @@ def test_a_machine_keeps_running_until_the_clusters_of_the_api_have_left_it(tmp_
     assert fleet.node_dir.save.call_args.args[1].find("c") is None
 
 
-def run_command(home: DataDir, roster: Roster, action: str, name: str) -> int:
+def run_command(home: DataDir, roster: Roster, action: str, name: str, group: type = commands.FleetCommands) -> int:
     def ask(_, request, **__):
         promoted = {"region": name, "lsn": 1, "time_us": 1, "level_us": 1, "missed": 0}
-        answers = {"machines": describe_machines(roster), "cluster_parts": {"a": read_parts(home)}}
+        regions = {"database_id": "id", "primary": name, "generation": 2, "list": [{"name": name, "state": "writing"}]}
+        answers = {"machines": describe_machines(roster), "cluster_parts": {"a": read_parts(home)}, "regions": regions}
         return answers.get(request.op, promoted)
 
-    fleet_commands = commands.FleetCommands(lambda _: ClusterConfig(data_dir=home.root), ask)
-    return getattr(fleet_commands, action)(argparse.Namespace(name=name))
+    run = getattr(group(lambda _: ClusterConfig(data_dir=home.root), ask), action)
+    return run(argparse.Namespace(name=name, force=False))
 
 
 def test_a_removal_fails_while_a_cluster_depends_on_the_machine(tmp_path: Path, monkeypatch, capsys) -> None:
@@ -102,7 +104,7 @@ def test_a_removal_fails_while_a_cluster_depends_on_the_machine(tmp_path: Path, 
 @pytest.mark.parametrize("action", ["_switch", "_promote"])
 def test_the_commands_for_regions_name_the_clusters_that_they_skip(action: str, tmp_path: Path, capsys) -> None:
     save_part(DataDir(tmp_path), THREE)
-    assert run_command(DataDir(tmp_path), replace(THREE, region="west"), action, "west") == 0
+    assert run_command(DataDir(tmp_path), THREE, action, "west", RegionCommands) == 0
     assert "doesn't cover the API's clusters shop" in capsys.readouterr().err
 
 
@@ -123,7 +125,7 @@ def test_a_stopped_cluster_on_one_machine_is_a_problem_of_the_installation(tmp_p
 
 @pytest.mark.parametrize("is_standalone", [False, True])
 def test_machine_list_warns_of_a_lone_survivor(tmp_path: Path, monkeypatch, capsys, is_standalone: bool) -> None:
-    machines = {**describe_machines(THREE.detach_region(MACHINES[0]).without("bc")), "is_standalone": is_standalone}
+    machines = {**describe_machines(THREE.recreate(MACHINES[:1])), "is_standalone": is_standalone}
     monkeypatch.setattr(commands, "format_machines", lambda *_: [])
     commands.FleetCommands(lambda _: ClusterConfig(data_dir=tmp_path), lambda *_: machines)._list(argparse.Namespace())
     assert ("warning: a keeps 6 of the 6 copies" in capsys.readouterr().err) != is_standalone

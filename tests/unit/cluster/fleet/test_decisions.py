@@ -88,11 +88,10 @@ def test_clients_stay_with_a_writer_whose_supervisor_is_silent_but_not_with_a_re
 
 
 def test_nearest_readers_are_preferred() -> None:
-    others = {name: report(name) for name in "acw"}
+    others = {name: report(name) for name in "ac"}
     assert election.nearest_readers(view(others, {})) == [("b", "b-1")]
     without = {"b": report("b", instances=())}
     assert election.nearest_readers(view(others | without, {})) == [("a", "a-1"), ("c", "c-1")]
-    assert election.nearest_readers(view({"w": report("w")} | without, {})) == [("w", "w-1")]
 
 
 @pytest.mark.parametrize("seed", range(50))
@@ -104,7 +103,6 @@ def test_random_membership_changes_converge_one_zone_at_a_time(seed: int) -> Non
         changes = (
             lambda: roster.with_machine(joining),  # noqa: B023
             lambda: roster.mark_leaving(name),  # noqa: B023
-            lambda: roster.switch_region(region),  # noqa: B023
         )
         if step < 40 and dice.random() < 0.4:
             try:

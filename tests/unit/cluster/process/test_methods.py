@@ -8,7 +8,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from aurora_mysql.cluster.fleet.fleet_rpc import GatewayRpc, PeerRpc
+from aurora_mysql.cluster.fleet.fleet_rpc import GatewayRpc, PeerRpc, RegionRpc
 from aurora_mysql.cluster.fleet.gateway import Gateway
 from aurora_mysql.cluster.fleet.handlers import FleetRequests
 from aurora_mysql.cluster.instance.instance import Instance
@@ -30,8 +30,8 @@ WIRE_NAMES = {
     GatewayRpc: "route() retire()",
     InstanceRpc: """hello(heartbeat_port,follows_upgrade,peers) status() measure() volume_status() pending_parameters()
         assign() promote(min_epoch) demote() carry_sessions() stop() refuse_writes(reason) checkpoint(needs_proof)
-        collect(below_lsn,data_bytes) found_volume() cancel_postgresql(key)
-        run_sql(sql,params,max_rows,database,account,variables)""",
+        collect(below_lsn,data_bytes) describe_regions(status,link_port) take_primary_role() hand_over(region)
+        cancel_postgresql(key) run_sql(sql,params,max_rows,database,account,variables)""",
     WriterRpc: """backtrack(to,id,kept_user) backtrack_state() copy_replace(copy,path,az) copy_cancel()
         reset_administrator() set_password(user,password)
         upgrade_engine(major_version) log_position(with_counters)
@@ -44,10 +44,12 @@ WIRE_NAMES = {
         run_sql(sql,instance,params,max_rows,database,account,variables) upgrade(prefix) upgrade_plan() renew(name)
         found(address,name,zone,region) is_ready()
         api_clusters(resource_id) observe_clusters(resource_ids) instance_status(id) link_port()""",
-    MachinesRpc: """machines() invite(valid_s) revoke(digest) machine_remove(name) region_switch(region)
-        region_promote(passed_on) cluster_parts()""",
+    MachinesRpc: """machines() invite(valid_s) revoke(digest) machine_remove(name) regions() region_switch(region)
+        region_promote(force) region_remove(region) cluster_parts()""",
     PeerRpc: """report(version,revision) checkpoint(needs_proof) take_over(instance,after) keep_password(text)
-        join(request) answer_peer(signed) admit_peer(request) list_api_clusters(address) list_cluster_parts()""",
+        join(request) answer_peer(signed) admit_peer(request) list_api_clusters(address) list_cluster_parts()
+        exchange_regions(regions) switch_region(region,is_forwarded)""",
+    RegionRpc: "exchange(regions) switch(region,is_forwarded) admit(request)",
 }
 
 
@@ -76,8 +78,9 @@ def test_every_method_has_a_handler(tmp_path: Path, monkeypatch: pytest.MonkeyPa
         assert set(Gateway(directory, config, Mock()).handlers._serve) == list_names(GatewayRpc)
         supervisor = Requests(Supervisor(config, directory, state))
         assert all(supervisor.serves(Request(name)) for name in list_names(SupervisorRpc, WriterRpc, SettingsRpc))
-        fleet = FleetRequests(Mock(), Mock(), Mock(), Mock(), Mock())
+        fleet = FleetRequests(Mock(), Mock(), Mock(), Mock(), Mock(), Mock())
         assert set(fleet._handlers._serve) == list_names(PeerRpc, MachinesRpc)
+        assert set(fleet.region_handlers._serve) == list_names(RegionRpc)
 
     asyncio.run(check())
 
@@ -104,7 +107,7 @@ def test_an_unknown_method_is_refused() -> None:
 
 def test_a_machine_without_the_writer_forwards_the_arguments_unchanged() -> None:
     peer, group = AsyncMock(), Mock(writer=lambda: None)
-    fleet = FleetRequests(group, Mock(writer=Mock(machine="b"), peers={"b": peer}), Mock(), Mock(), Mock())
+    fleet = FleetRequests(group, Mock(writer=Mock(machine="b"), peers={"b": peer}), Mock(), Mock(), Mock(), Mock())
     request = Request("backtrack", {"to": "now", "later": 1})
     assert fleet.serves(request) and not fleet.serves(SupervisorRpc.status())
     assert asyncio.run(fleet.handle(request)) is peer.call.return_value
@@ -114,6 +117,6 @@ def test_a_machine_without_the_writer_forwards_the_arguments_unchanged() -> None
 @pytest.mark.parametrize("details", [{"secret": "wrong"}, {}, None])
 def test_a_join_request_without_a_valid_token_is_not_forwarded(details: object) -> None:
     state = Mock(node_dir=Mock(roster=Mock(has_invitation=lambda *_: False)))
-    fleet = FleetRequests(Mock(writer=lambda: None), state, Mock(), Mock(), Mock())
+    fleet = FleetRequests(Mock(writer=lambda: None), state, Mock(), Mock(), Mock(), Mock())
     with pytest.raises(ControlError, match="the token has expired"):
         asyncio.run(fleet.handle(Request("join", {"request": details})))
