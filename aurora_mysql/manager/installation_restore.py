@@ -59,6 +59,8 @@ def restore_installation(
             notes.append(f"the manager restores the API's cluster {name} from {bucket['url']}{started}")
             _prepare_cluster(document, record, until_us)
             restored.append(name)
+            if "global_cluster" in record:
+                notes.append(f"warning: {name} is restored as an independent cluster, outside its global cluster")
     if home is not None:
         restore_state({**content, "tables": json.loads(format_document(document))}, home, restored)
     return notes

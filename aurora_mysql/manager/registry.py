@@ -39,6 +39,7 @@ _MODULES = (
     "backups.restores",
     "backups.backtracks",
     "blue_green.actions",
+    "global_clusters.actions",
     "exports.actions",
     "sts",
     "iam.users",

@@ -33,7 +33,7 @@ from aurora_mysql.errors import ConfigError, VolumeFormatError
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES, list_clusters
 from aurora_mysql.manager.core.replica_state import ReplicaState
 from aurora_mysql.manager.core.store import FORMAT_VERSION, Store
-from aurora_mysql.manager.restored_work import end_unfinished_work
+from aurora_mysql.manager.restored_work import end_unfinished_work, leave_global_clusters
 from aurora_mysql.manager.services.backups.buckets import RETIRED_BUCKETS
 from aurora_mysql.manager.services.backups.files import copy_snapshot
 from aurora_mysql.manager.services.backups.records import SNAPSHOTS
@@ -132,6 +132,7 @@ def restore_state(content: ManagerContent, home: DataDir, pending: Collection[st
         if not record.get("is_only_stored")
     ]
     document[SNAPSHOTS] = {}
+    notes += leave_global_clusters(document)
     with manager.lock():
         notes += _fail_absent_clusters(manager, document, pending)
         if content["default_key"] is not None:

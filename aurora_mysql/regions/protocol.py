@@ -16,6 +16,8 @@ from aurora_mysql.util.lsn import Lsn
 
 #: The gateways' name for this service.
 TUNNEL_TARGET = "region_log"
+#: An old primary keeps the commits that the new one lacks in a snapshot with this prefix, the generation and the LSN.
+FAILOVER_SNAPSHOT_PREFIX = "unplanned-global-failover-"
 #: CHUNK has a section and data, PARTS a list of names and data, and END a manifest that names no chunk.
 ANSWER, CHUNK, PARTS, END = range(32, 36)
 #: The lists of a manifest to which a seed's chunks belong.

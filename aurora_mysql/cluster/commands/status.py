@@ -170,7 +170,8 @@ def format_status(document: StatusDocument) -> str:
         lines.append(_format_field("archive", f"in {archive['url'] or 'the zones'}, {archive['lag_s']:.1f} s behind"))
     if any(one["kind"] == "api" for one in document.get("clusters", ())):
         lines += ["", *format_clusters(document["clusters"])]
-    if warnings := document.get("warnings"):
+    problems = document["health"]["problems"] if "health" in document else ()
+    if warnings := [text for text in document.get("warnings", ()) if text not in problems]:
         lines += ["", *(_format_field("warning", text) for text in warnings)]
     return "\n".join(lines)
 

@@ -89,7 +89,7 @@ class StatusCommand:
         document["clusters"], document["warnings"] = [own], []
         if options.cluster is None:
             others = fetch_api_clusters(home, config.encryption_key)
-            document["health"] = assess_installation(document["health"], others)
+            document["health"] = assess_installation(document["health"], others, document.get("regions"))
             document["clusters"] += others["list"]
             if "regions" in document:
                 document["warnings"] = list_region_warnings(document["regions"], others["list"])

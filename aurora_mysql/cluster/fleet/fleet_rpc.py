@@ -185,6 +185,10 @@ class RegionRpc(Protocol):
     def admit(self, *, request: JoinRequest) -> JoinResponse:
         """Admit a machine whose token or signature the caller has checked."""
 
+    @strict_method
+    def ask_manager(self, *, text: str) -> str:
+        """Pass the request of the caller's manager to this region's, and return the answer."""
+
 
 class GatewayRpc(Protocol):
     """The methods that the gateway offers to its machine's supervisor."""

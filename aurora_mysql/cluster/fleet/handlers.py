@@ -31,6 +31,7 @@ from aurora_mysql.cluster.fleet.term_store import EtcdUnavailableError
 from aurora_mysql.cluster.members.group import InstanceGroup, request_checkpoint
 from aurora_mysql.cluster.members.instance_handle import InstanceHandle
 from aurora_mysql.cluster.process.instance_rpc import CheckpointResult, WriterRpc
+from aurora_mysql.cluster.process.manager_protocol import pass_region_request
 from aurora_mysql.cluster.process.methods import Request, list_methods
 from aurora_mysql.cluster.process.region_reports import RegionsStatus
 from aurora_mysql.cluster.process.rpc import ControlError, Handlers
@@ -60,7 +61,7 @@ _WRITER_METHODS = (
     *(MachinesRpc.invite, MachinesRpc.revoke, MachinesRpc.machine_remove, PeerRpc.switch_region),
     *(MachinesRpc.region_switch, MachinesRpc.region_promote, MachinesRpc.region_remove),
 )
-_FORWARD_TIMEOUT_S = 90.0
+_FORWARD_TIMEOUT_S, _MANAGER_TIMEOUT_S = 90.0, 20.0
 _ETCD_WAIT_S, _ETCD_RETRY_S = 2.0, 0.2
 
 
@@ -99,6 +100,7 @@ class FleetRequests:
             MachinesRpc.region_switch.bind(region_requests.switch),
             MachinesRpc.region_promote.bind(region_requests.promote),
             MachinesRpc.region_remove.bind(region_requests.remove),
+            MachinesRpc.ask_region.bind(self._ask_region),
             PeerRpc.switch_region.bind(region_requests.switch),
             PeerRpc.exchange_regions.bind(self._exchange_with_peer),
         )
@@ -107,6 +109,7 @@ class FleetRequests:
             RegionRpc.exchange.bind(self._exchange_with_region),
             RegionRpc.switch.bind(self._switch_for_region),
             RegionRpc.admit.bind(self._admit_for_region),
+            RegionRpc.ask_manager.bind(self._ask_manager),
         )
 
     def serves(self, request: Request[object]) -> bool:
@@ -132,6 +135,14 @@ class FleetRequests:
 
     async def _admit_for_region(self, request: JoinRequest) -> JoinResponse:
         return await self.handle(PeerRpc.admit_peer(request=request))
+
+    async def _ask_region(self, region: str, text: str) -> str:
+        if (link := self._regions.links.get(region)) is None:
+            raise ControlError(f"there is no region {region}")
+        return await link.call(RegionRpc.ask_manager(text=text), _MANAGER_TIMEOUT_S)
+
+    async def _ask_manager(self, text: str) -> str:
+        return await pass_region_request(self._group.directory, text)
 
     async def _describe_regions(self) -> RegionsStatus | None:
         return self._regions.describe()

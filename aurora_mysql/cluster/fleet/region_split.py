@@ -12,10 +12,11 @@ import uuid
 
 from aurora_mysql.cluster.state import staged_volume
 from aurora_mysql.cluster.state.cluster_key import unlock_cluster
-from aurora_mysql.cluster.state.data_dir import DataDir
+from aurora_mysql.cluster.state.data_dir import ClusterState, DataDir
 from aurora_mysql.cluster.state.guards import read_guards, write_guards
-from aurora_mysql.cluster.state.manager_dir import ManagerDir
-from aurora_mysql.encryption.root_key import RootKey
+from aurora_mysql.cluster.state.managed_settings import ManagedSettings
+from aurora_mysql.cluster.state.manager_dir import DEFAULT_KEY_FILE, ManagerDir
+from aurora_mysql.iam.login_tokens import SETTINGS_NAME as IAM_SETTINGS
 from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.network.region_map import FIRST_INCARNATION, Region, RegionMap
 from aurora_mysql.network.roster import Roster
@@ -64,7 +65,7 @@ def finish(directory: DataDir, key: str) -> None:
     regions, roster = RegionMap.from_json(journal["regions"]), Roster.from_json(journal["roster"])
     cluster_id = str(uuid.uuid5(uuid.UUID(regions.database_id), regions.own))
     if state.cluster_id != cluster_id:
-        _set_manager_aside(directory, unlock_cluster(directory, state, key=key))
+        _set_manager_aside(directory, state, key)
         if path_checks.exists(directory.root / "volume"):  # otherwise the first call has already staged the next one
             staged_volume.begin(directory)
             if roster.founder == node_dir.name:
@@ -79,8 +80,23 @@ def finish(directory: DataDir, key: str) -> None:
     sync_directory(node_dir.directory)
 
 
-def _set_manager_aside(directory: DataDir, root: RootKey | None) -> None:
-    """Leave the region without the first region's API state, but with the cluster's security groups and parameters."""
-    if path_checks.exists(manager := ManagerDir(directory).root):
-        write_guards(directory, root, read_guards(directory, root))
-        manager.rename(directory.root / _OLD_MANAGER)
+def _set_manager_aside(directory: DataDir, state: ClusterState, key: str) -> None:
+    """Leave the region without the first region's API state, but with the cluster's security groups and parameters.
+
+    The API's clusters stay where they are, with the default key. A machine of a former primary region may have their
+    only volumes, and their processes outlive the manager.
+    """
+    manager = ManagerDir(directory)
+    kept = manager.clusters, manager.root / DEFAULT_KEY_FILE
+    entries = [one for one in manager.root.iterdir() if one not in kept] if path_checks.exists(manager.root) else []
+    if not entries:  # so a second call needs no key, which is in the volume that the first one may have moved
+        return
+    root = unlock_cluster(directory, state, key=key)
+    write_guards(directory, root, read_guards(directory, root))
+    # The first region's identities must not log in here, even if this region never runs a manager.
+    ManagedSettings(directory, root).write(IAM_SETTINGS, None)
+    (aside := directory.root / _OLD_MANAGER).mkdir(exist_ok=True)
+    for entry in entries:
+        entry.rename(aside / entry.name)
+    for path in (aside, manager.root, directory.root):
+        sync_directory(path)

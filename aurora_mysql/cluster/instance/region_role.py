@@ -24,7 +24,7 @@ from aurora_mysql.redo.codec import encode_commit
 from aurora_mysql.redo.record import Commit, SchemaChange
 from aurora_mysql.redo.stream import RedoStreamServer
 from aurora_mysql.regions.appender import LogAppender
-from aurora_mysql.regions.protocol import Answer, RegionRequest
+from aurora_mysql.regions.protocol import FAILOVER_SNAPSHOT_PREFIX, Answer, RegionRequest
 from aurora_mysql.regions.seed_switch import SeedRecord, drop_seeds, record_switch
 from aurora_mysql.regions.server import RegionServer
 from aurora_mysql.regions.upstream import Source, Upstream
@@ -34,7 +34,6 @@ from aurora_mysql.util.lsn import Lsn
 
 log = logging.getLogger(__name__)
 
-FAILOVER_SNAPSHOT_PREFIX = "unplanned-global-failover-"
 _CHECK_S, _IDLE_CHECK_S = 0.02, 0.125
 _RETRY_S, _MAX_SEED_RETRY_S = 0.2, 60.0
 #: The copy of the primary's clock record, and the difference of the clocks, are renewed this often.

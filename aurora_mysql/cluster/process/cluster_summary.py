@@ -106,6 +106,7 @@ def summarize_cluster(
         "health": health,
         "is_local": cluster.is_local,
         "quorum": quorum,
+        "regions": list((cluster.record or {}).get("global_cluster", {}).get("home_regions", ())),
     }
 
 
@@ -160,7 +161,7 @@ def _replace_ids(text: str, names: dict[str, str]) -> str:
     return re.sub(r"[\w-]+", lambda word: names.get(word[0], word[0]), text)
 
 
-def assess_installation(own: Health, others: ClustersStatus) -> Health:
+def assess_installation(own: Health, others: ClustersStatus, regions: RegionsStatus | None = None) -> Health:
     """Add the problems of the API's clusters to the health of the home cluster.
 
     They make it "degraded" at most, because scripts take "unavailable" to mean that the printed endpoints don't work.
@@ -169,14 +170,16 @@ def assess_installation(own: Health, others: ClustersStatus) -> Health:
     unhealthy.sort(key=lambda pair: pair[1]["state"] == "degraded")
     problems = [*own["problems"], *others["problems"]]
     problems += [f"cluster {name} is {health['state']} ({', '.join(health['problems'])})" for name, health in unhealthy]
+    problems += [] if regions is None else list_region_warnings(regions, others["list"])
     return {"state": "degraded" if problems and own["state"] == "ok" else own["state"], "problems": problems}
 
 
 def list_region_warnings(regions: RegionsStatus, clusters: Sequence[ClusterStatus]) -> list[str]:
     """Name, for each other region of the home cluster, the API's clusters that have no copy there."""
-    names = ", ".join(one["name"] for one in clusters if one["kind"] == "api" and one["state"] != "deleting")
-    others = [one["name"] for one in regions["list"] if one["name"] != regions["own"]]
-    return [f"region {region} has no copy of the API's clusters: {names}" for region in others if names]
+    kept = [one for one in clusters if one["kind"] == "api" and one["state"] not in ("deleting", "failed")]
+    others = (one["name"] for one in regions["list"] if one["name"] != regions["own"])
+    lacking = {name: ", ".join(one["name"] for one in kept if name not in one.get("regions", ())) for name in others}
+    return [f"region {region} has no copy of the API's clusters: {names}" for region, names in lacking.items() if names]
 
 
 def describe_quorums(machines: MachinesStatus, others: ClustersStatus) -> dict[str, str]:

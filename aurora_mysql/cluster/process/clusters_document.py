@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Literal, TypedDict
+from typing import Literal, NotRequired, TypedDict
 
 
 class ClusterHealth(TypedDict):
@@ -20,6 +20,7 @@ class ClusterStatus(TypedDict):
         health: None if the cluster is not expected to serve clients now.
         is_local: whether this machine has a part of the cluster.
         quorum: the machines that answer and whose copies are current; None for a cluster on one machine.
+        regions: the home cluster's other regions in which it has a copy. Release 0.6 omits this.
     """
 
     name: str
@@ -30,6 +31,7 @@ class ClusterStatus(TypedDict):
     health: ClusterHealth | None
     is_local: bool
     quorum: list[str] | None
+    regions: NotRequired[list[str]]
 
 
 class ClustersStatus(TypedDict):

@@ -207,5 +207,9 @@ class MachinesRpc(Protocol):
         """Remove a secondary region, which stops following, and stays read-only."""
 
     @strict_method
+    def ask_region(self, *, region: str, text: str) -> str:
+        """Pass a request of this machine's manager to the manager of another region, and return the answer."""
+
+    @strict_method
     def cluster_parts(self) -> PartsByMachine:
         """Return all machines' parts of the API's clusters, whether those run or not."""

@@ -1,7 +1,6 @@
 """Requests between the managers of different machines, through the gateways' authenticated tunnels.
 
-A connection carries the cluster's token on one line, then one request and its answer. Each is a 4-byte length and a
-msgpack value: [operation, arguments], and [error or None, result].
+cluster/process/manager_protocol.py has the form of the messages.
 """
 
 from __future__ import annotations
@@ -12,17 +11,14 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-import msgpack
-
 from aurora_mysql.cluster.fleet.tunnels import open_tunnel
+from aurora_mysql.cluster.process.manager_protocol import encode_message, read_message
 from aurora_mysql.manager.core.errors import ApiError
-from aurora_mysql.manager.core.store import MAX_STATE_BYTES
 from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.util.tcp_server import ConnectionServer
 
 log = logging.getLogger(__name__)
 
-_MAX_MESSAGE_BYTES = 2 * MAX_STATE_BYTES
 _READ_TIMEOUT_S = 10.0
 
 
@@ -37,14 +33,14 @@ class PeerServer(ConnectionServer):
         async with asyncio.timeout(_READ_TIMEOUT_S):
             if not hmac.compare_digest((await reader.readline()).strip(), self._token):
                 return
-            operation, arguments = await _read_message(reader)
+            operation, arguments = await read_message(reader)
         try:
-            answer = _encode_message([None, await self._handle(operation, arguments)])
+            answer = encode_message([None, await self._handle(operation, arguments)])
         except ApiError as error:
-            answer = _encode_message([[error.code, error.message, error.status, error.fields], None])
+            answer = encode_message([[error.code, error.message, error.status, error.fields], None])
         except Exception:
             log.exception("the request %s of another manager failed", operation)
-            answer = _encode_message([["InternalFailure", "Internal error in the leading manager.", 500, {}], None])
+            answer = encode_message([["InternalFailure", "Internal error in the leading manager.", 500, {}], None])
         writer.write(answer)
         await writer.drain()
 
@@ -58,8 +54,8 @@ async def call_peer(
     async with asyncio.timeout(timeout_s):
         reader, writer = await open_tunnel(node_dir, target, "manager")
         try:
-            writer.write(token.encode() + b"\n" + _encode_message([operation, arguments]))
-            error, result = await _read_message(reader)
+            writer.write(token.encode() + b"\n" + encode_message([operation, arguments]))
+            error, result = await read_message(reader)
         except EOFError:
             raise ConnectionError("the connection was closed") from None
         finally:
@@ -67,15 +63,3 @@ async def call_peer(
     if error is not None:
         raise ApiError(error[0], error[1], status=error[2], **error[3])
     return result
-
-
-def _encode_message(value: object) -> bytes:
-    body: bytes = msgpack.packb(value, datetime=True, unicode_errors="surrogatepass")
-    return len(body).to_bytes(4, "big") + body
-
-
-async def _read_message(reader: asyncio.StreamReader) -> Any:
-    size_bytes = int.from_bytes(await reader.readexactly(4), "big")
-    if size_bytes > _MAX_MESSAGE_BYTES:
-        raise ConnectionError(f"a message of {size_bytes} bytes is too large")
-    return msgpack.unpackb(await reader.readexactly(size_bytes), timestamp=3, unicode_errors="surrogatepass")

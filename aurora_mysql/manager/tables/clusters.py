@@ -7,6 +7,7 @@ A key is optional if only some records have it, or if an earlier release did not
 from typing import NotRequired, TypedDict
 
 from aurora_mysql.cluster.state.group_parameters import ParameterValue
+from aurora_mysql.manager.tables.global_clusters import Membership
 
 
 class SharedOptions(TypedDict, total=False):
@@ -238,6 +239,7 @@ class ClusterFeatures(Modifiable, total=False):
     last_writer: str
     previous_version: PreviousVersion
     machines: Machines
+    global_cluster: Membership
     #: The name of the final snapshot of a cluster that is being deleted.
     final_snapshot: str | None
     #: The home cluster's windows from its configuration file, and those that the API has set.

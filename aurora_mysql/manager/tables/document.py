@@ -11,6 +11,7 @@ from aurora_mysql.iam.document import IdentityDocument
 from aurora_mysql.manager.tables.backups import ExportRecord, RetiredBucket, SnapshotRecord
 from aurora_mysql.manager.tables.clusters import ClusterRecord, InstanceRecord, ParameterGroup
 from aurora_mysql.manager.tables.deployments import Deployment
+from aurora_mysql.manager.tables.global_clusters import GlobalRecord
 from aurora_mysql.manager.tables.monitoring import (
     AlarmHistory,
     AlarmRecord,
@@ -45,6 +46,7 @@ Document = TypedDict(
         "rds.event_subscriptions": dict[str, EventSubscription],
         "rds.events": Events,
         "rds.export_tasks": dict[str, ExportRecord],
+        "rds.global_clusters": dict[str, GlobalRecord],
         "rds.instances": dict[str, InstanceRecord],
         "rds.parameter_groups": dict[str, ParameterGroup],
         "rds.released_addresses": dict[str, list[str]],

@@ -14,15 +14,15 @@ from tests.support.manager import query
 
 
 class Api:
-    """Calls the manager of any machine from that machine, with the key that the first machine printed.
+    """Calls the manager of any machine from that machine, with the key that the machine `first` printed.
 
     `authority` is the file of the certificate that verifies the managers, if they use TLS.
     """
 
-    def __init__(self, fleet, authority=None):
+    def __init__(self, fleet, authority=None, first=1):
         self.fleet, self._clients = fleet, {}
         self._authority = authority and str(authority)
-        self.variables = self.read_variables(1)
+        self.variables = self.read_variables(first)
 
     def read_variables(self, number):
         return dict(shlex.split(line)[1].split("=", 1) for line in self.fleet[number].run("env").splitlines())

@@ -24,7 +24,7 @@ from aurora_mysql.manager.services.autoscaling.records import (
     is_auto_scaled,
     read_rules,
 )
-from aurora_mysql.manager.services.rds.records import list_instances
+from aurora_mysql.manager.services.rds.records import list_visible_instances
 from aurora_mysql.manager.tables.document import Document, select_fields
 from aurora_mysql.manager.tables.scaling import ActivityAttributes, ActivityRecord
 from aurora_mysql.util.timers import sleep_aligned
@@ -92,7 +92,8 @@ class ClusterScaler:
         target = document[TARGETS].get(self._name)
         if target is None or document[CLUSTERS][self._name]["attributes"]["Status"] != "available":
             return
-        instances = {one["attributes"]["DBInstanceIdentifier"]: one for one in list_instances(document, self._name)}
+        visible = list_visible_instances(document, self._name)
+        instances = {one["attributes"]["DBInstanceIdentifier"]: one for one in visible}
         statuses = {name: one["attributes"]["DBInstanceStatus"] for name, one in instances.items()}
         writer = next((name for name, one in measurements.items() if one["role"] == "writer"), "")
         if statuses.get(writer) != "available":

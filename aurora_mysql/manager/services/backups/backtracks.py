@@ -27,6 +27,7 @@ from aurora_mysql.manager.services.rds.events import record_event
 from aurora_mysql.manager.services.rds.names import CLUSTER_RESOURCE
 from aurora_mysql.manager.services.rds.reconciler.operations import wait_for_readers
 from aurora_mysql.manager.services.rds.records import find_cluster, queue_operation, require_status
+from aurora_mysql.manager.services.rds.secondaries import is_secondary, refuse_member
 from aurora_mysql.manager.tables.clusters import Backtrack, BacktrackAttributes, OperationArguments
 from aurora_mysql.manager.tables.document import Document, select_fields
 
@@ -61,6 +62,9 @@ async def backtrack_cluster(call: Call) -> Params:
     require_status(record, "available")
     name = record["attributes"]["DBClusterIdentifier"]
     cluster = manager.clusters[name]
+    refuse_member(record, "be backtracked")
+    if is_secondary(cluster):
+        raise ApiError(_INVALID_STATE, f"DBCluster {name} follows another region, so it can't be backtracked.")
     until_us, now_us = await _choose_time(call, cluster)
     keeps_binlog = not call.params.get("Force")
     try:

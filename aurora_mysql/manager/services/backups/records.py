@@ -15,6 +15,7 @@ from aurora_mysql.manager.core.tags import remove_tags
 from aurora_mysql.manager.services.backups.inherited_guards import collect_guards
 from aurora_mysql.manager.services.rds.names import format_arn, resolve_name
 from aurora_mysql.manager.services.rds.records import CREATE_DATABASE, SET_PASSWORD, UPGRADE_ENGINE, require_status
+from aurora_mysql.manager.services.rds.secondaries import is_seeding
 from aurora_mysql.manager.tables.backups import (
     ExportRecord,
     Inherited,
@@ -25,6 +26,7 @@ from aurora_mysql.manager.tables.backups import (
 )
 from aurora_mysql.manager.tables.clusters import ClusterRecord, Source
 from aurora_mysql.manager.tables.document import Document, select_fields
+from aurora_mysql.regions.protocol import FAILOVER_SNAPSHOT_PREFIX
 
 SNAPSHOTS: Final = SNAPSHOTS_TABLE
 ARN_KIND, EVENT_SOURCE = "cluster-snapshot", "db-cluster-snapshot"
@@ -67,13 +69,15 @@ def describe_source(snapshot: SnapshotRecord) -> Source:
 def require_volume(cluster: ClusterRecord) -> None:
     """Raise ApiError unless snapshots and restores can read the cluster."""
     require_status(cluster, *READABLE_STATUSES)
+    if is_seeding(cluster):
+        raise ApiError("InvalidDBClusterStateFault", "The secondary is still copying the primary's data.")
     if not has_volume(cluster):
         message = "On several machines, a cluster has no data to back up until its first instance is available."
         raise ApiError("InvalidDBClusterStateFault", message)
 
 
 def has_volume(cluster: ClusterRecord) -> bool:
-    return "machines" not in cluster or bool(cluster["machines"]["is_spread"])
+    return "machines" not in cluster or (cluster["machines"]["is_spread"] and not is_seeding(cluster))
 
 
 def collect_inherited(cluster: ClusterRecord) -> Inherited:
@@ -115,7 +119,10 @@ def store_record(manager: Manager, document: Document, name: str, record: Snapsh
 def choose_adopted_name(document: Document, record: SnapshotRecord) -> str:
     """Return a free identifier for a snapshot of the command line, whose name is unique only in its cluster."""
     name = record["stored_name"].lower()
-    qualified = f"{record['attributes']['DBClusterIdentifier']}.{name}"
+    cluster = record["attributes"]["DBClusterIdentifier"]
+    if name.startswith(FAILOVER_SNAPSHOT_PREFIX):  # this is Aurora's form
+        name = f"rds:{FAILOVER_SNAPSHOT_PREFIX}{cluster}-{name.removeprefix(FAILOVER_SNAPSHOT_PREFIX)}"
+    qualified = f"{name}.{cluster}" if name.startswith("rds:") else f"{cluster}.{name}"
     return next(one for one in (name, qualified, f"{name}.{record['id'].lower()}") if one not in document[SNAPSHOTS])
 
 

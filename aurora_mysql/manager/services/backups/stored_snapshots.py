@@ -27,6 +27,7 @@ from aurora_mysql.manager.services.rds.records import find_by_resource_id
 from aurora_mysql.manager.tables.clusters import ClusterRecord
 from aurora_mysql.manager.tables.document import Document
 from aurora_mysql.network.roster import ZONES
+from aurora_mysql.regions import seed
 from aurora_mysql.storage.checkpoints.manifests import SNAPSHOTS, manifest_name
 from aurora_mysql.storage.checkpoints.origin import SNAPSHOT_PREFIX
 from aurora_mysql.storage.checkpoints.store import Checkpoint
@@ -36,6 +37,8 @@ log = logging.getLogger(__name__)
 
 #: The manager's state has a size limit, so it adopts no more snapshots than this.
 MAX_ADOPTED = 1000
+#: The clusters take and delete these snapshots themselves.
+_INTERNAL_PREFIXES = (SNAPSHOT_PREFIX, seed.SNAPSHOT_PREFIX)
 _INTERVAL_S, _REQUEST_TIMEOUT_S = 30.0, 2.0
 
 
@@ -130,7 +133,7 @@ class StoredSnapshots:
 def _list_local(directory: DataDir) -> set[str]:
     stores = (LocalBlobStore(directory.root / "volume" / zone) for zone in ZONES)
     names = {manifest_name(key) for store in stores for key in store.list_names(SNAPSHOTS) if key.endswith(".json")}
-    return {name for name in names if not name.startswith(SNAPSHOT_PREFIX)}
+    return {name for name in names if not name.startswith(_INTERNAL_PREFIXES)}
 
 
 def _list_stored(
@@ -144,7 +147,7 @@ def _list_stored(
         names |= store.manifests.list_all(SNAPSHOTS, require_quorum=True)
     for name in names.intersection(dropped):
         store.delete_snapshot(name)
-    names = {name for name in names.difference(dropped) if not name.startswith(SNAPSHOT_PREFIX)}
+    names = {name for name in names.difference(dropped) if not name.startswith(_INTERNAL_PREFIXES)}
     unknown = sorted(names.difference(known))[:MAX_ADOPTED]
     new = (store.record.read(SNAPSHOTS, name) or store.manifests.read(SNAPSHOTS, name) for name in unknown)
     return names, list(filter(None, new)), store.location.backend.url if store.location.is_bucket else ""

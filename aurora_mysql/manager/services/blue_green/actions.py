@@ -34,6 +34,7 @@ from aurora_mysql.manager.services.rds.records import (
     require_status,
     set_master_password,
 )
+from aurora_mysql.manager.services.rds.secondaries import refuse_member
 from aurora_mysql.manager.services.rds.tags import add_initial_tags
 from aurora_mysql.manager.tables.clusters import ClusterRecord
 from aurora_mysql.manager.tables.deployments import Deployment, Member
@@ -156,6 +157,7 @@ def _find_source(call: Call, document: Document) -> ClusterRecord:
         raise ApiError(_UNSUPPORTED_SOURCE, f"The name and the addresses of {name} are in its configuration file.")
     if record["attributes"].get("MasterUserSecret"):
         raise ApiError(_UNSUPPORTED_SOURCE, f"Secrets Manager manages the master password of {name}. Turn that off.")
+    refuse_member(record, "have a blue/green deployment", _UNSUPPORTED_SOURCE)
     _refuse_member(document, record, "have another one")
     require_status(record, "available")
     require_volume(record)

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from aurora_mysql.cluster.process.measurement import Measurement, compute_cpu_percent
+from aurora_mysql.cluster.process.region_reports import RegionsStatus
 from aurora_mysql.engine.waits import CPU_WAITS, Wait
 
 NAMESPACE = "AWS/RDS"
@@ -55,10 +56,13 @@ _LATENCIES = {
 }
 #: Only `db.serverless` instances have these metrics.
 SERVERLESS_UNITS = {"ServerlessDatabaseCapacity": "Count", "ACUUtilization": "Percent"}
+#: Only secondary regions have these metrics.
+GLOBAL_METRICS = ("AuroraGlobalDBReplicationLag", "AuroraGlobalDBRPOLag")
 #: The units of all metrics.
 UNITS = {
     **{name: definition[0] for name, definition in (*_GAUGES.items(), *_RATES.items())},
     **dict.fromkeys((*_LATENCIES, "AuroraReplicaLagMaximum", "AuroraReplicaLagMinimum"), _MILLISECONDS),
+    **dict.fromkeys(GLOBAL_METRICS, _MILLISECONDS),
     "BufferCacheHitRatio": "Percent",
     "CPUUtilization": "Percent",
     "FreeableMemory": "Bytes",
@@ -84,6 +88,13 @@ def build_capacity_samples(instance: str, role: str, max_capacity: float, *, is_
     if is_paused:
         values = dict.fromkeys((*values, "CPUUtilization", "DatabaseConnections"), 0.0)
     return [Sample(metric, instance, role.upper(), value) for metric, value in values.items()]
+
+
+def build_global_samples(regions: RegionsStatus | None) -> list[Sample]:
+    """Return the samples of a secondary, which belong to no instance. Both have its durability lag."""
+    rows = () if regions is None else (one for one in regions["list"] if one["name"] == regions["own"])
+    lags_ms = [one["lag_ms"] for one in rows if one["role"] == "secondary" and one["lag_ms"] is not None]
+    return [Sample(metric, "", "READER", lag_ms) for lag_ms in lags_ms for metric in GLOBAL_METRICS]
 
 
 class SampleBuilder:

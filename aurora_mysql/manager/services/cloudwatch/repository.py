@@ -23,12 +23,16 @@ from aurora_mysql.manager.services.cloudwatch.definitions import (
     Sample,
     SampleBuilder,
     build_capacity_samples,
+    build_global_samples,
 )
 from aurora_mysql.manager.services.cloudwatch.history import MetricHistory, Periods, Summary
+from aurora_mysql.manager.services.global_clusters.views import fetch_regions
 from aurora_mysql.manager.services.rds.classes import SERVERLESS
+from aurora_mysql.manager.services.rds.names import is_hidden
 from aurora_mysql.manager.services.rds.observer import Observer, index_members
 from aurora_mysql.manager.services.rds.records import list_instances
 from aurora_mysql.manager.tables.monitoring import MetricSelector
+from aurora_mysql.network.node_directory import NodeDirectory
 
 log = logging.getLogger(__name__)
 
@@ -78,6 +82,8 @@ class MetricRepository:
             return
         samples = self._builders.setdefault(cluster.resource_id, SampleBuilder()).build(measurements)
         samples += self._sample_capacity(cluster, measurements)
+        if NodeDirectory(cluster.directory.root).regions_path.exists():
+            samples += build_global_samples(await fetch_regions(cluster))
         try:
             await asyncio.to_thread(self.get_history(cluster).add, time_s, samples)
         except (sqlite3.Error, OSError) as error:
@@ -112,7 +118,9 @@ class MetricRepository:
         for cluster in self._manager.clusters.values():
             whole = (CLUSTER, cluster.identifier)
             for name, instance, role in await self._query(partial(self.get_history(cluster).list_series, since_s)):
-                found |= {(name, ((INSTANCE, instance),)), (name, (whole,)), (name, (whole, (ROLE, role)))}
+                found |= {(name, (whole,)), (name, (whole, (ROLE, role)))}
+                if instance and not is_hidden(instance):
+                    found.add((name, ((INSTANCE, instance),)))
         return sorted(found)
 
     async def read(self, metric: MetricSelector, periods: Periods) -> dict[int, Summary]:

@@ -14,7 +14,7 @@ from aurora_mysql.manager.services.data_api.placeholders import bind_parameters,
 from aurora_mysql.manager.services.data_api.sessions import Login, Sessions, convert_database_error
 from aurora_mysql.manager.services.data_api.sql_client import Result, SqlClient
 from aurora_mysql.manager.services.rds.names import resolve_name
-from aurora_mysql.manager.services.rds.records import list_instances
+from aurora_mysql.manager.services.rds.records import list_visible_instances
 from aurora_mysql.manager.services.secrets import records
 
 SERVICE = Service("rds-data")
@@ -41,7 +41,7 @@ def _find_login(call: Call) -> Login:
         raise ApiError("HttpEndpointNotEnabledException", message)
     if (status := cluster.attributes["Status"]) in ("stopping", "stopped", "deleting", "failed"):
         raise ApiError("InvalidResourceStateException", f"The cluster is {status}.")
-    if not (cluster.is_home or list_instances(manager.document, cluster.identifier)):
+    if not (cluster.is_home or list_visible_instances(manager.document, cluster.identifier)):
         raise ApiError("DatabaseNotFoundException", "The cluster doesn't have a DB instance.")
     secret = records.try_find_secret(manager, manager.document, secret_id)
     if secret is None or "DeletedDate" in secret["attributes"]:

@@ -14,7 +14,7 @@ from aurora_mysql.manager.core.context import Call, Service
 from aurora_mysql.manager.services.backups.records import ARN_KIND, SNAPSHOTS
 from aurora_mysql.manager.services.rds.engines import MYSQL
 from aurora_mysql.manager.services.rds.names import resolve_name
-from aurora_mysql.manager.services.rds.records import list_instances
+from aurora_mysql.manager.services.rds.records import list_visible_instances
 from aurora_mysql.manager.tables.clusters import ClusterRecord, InstanceRecord
 
 _Keys = dict[str, Values | None]
@@ -91,7 +91,7 @@ def _describe_instance(attributes: Mapping[str, object]) -> _Keys:
 
 def _describe_scaled_reader(call: Call, cluster: ClusterRecord) -> _Keys:
     """Return the keys of a reader that auto scaling would add. It gets the class of the writer, which can change."""
-    instances = list_instances(call.manager.document, cluster["attributes"]["DBClusterIdentifier"])
+    instances = list_visible_instances(call.manager.document, cluster["attributes"]["DBClusterIdentifier"])
     classes = tuple(instance["attributes"]["DBInstanceClass"] for instance in instances)
     return _describe_instance({}) | {"rds:databaseclass": classes or None}
 

@@ -24,6 +24,7 @@ from aurora_mysql.manager.services.parameter_groups.groups import (
 )
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.records import get_process_id, list_instances
+from aurora_mysql.manager.services.rds.secondaries import is_secondary
 from aurora_mysql.manager.tables.clusters import ClusterRecord, GroupParameter, InstanceRecord, ParameterGroup
 from aurora_mysql.manager.tables.document import Document
 
@@ -41,6 +42,8 @@ def derive_settings(manager: Manager, cluster: ClusterRef) -> ParameterSettings 
             entry = merge_instance_groups(document, attributes["DBInstanceIdentifier"])
             instances[get_process_id(record)] = entry | {"has_own_group": False} if is_default else entry
     forwards_writes = cluster.attributes.get("LocalWriteForwardingStatus") == "enabled"
+    if (membership := document[CLUSTERS][cluster.identifier].get("global_cluster")) and membership["forwards_writes"]:
+        forwards_writes = forwards_writes or is_secondary(cluster)
     if not (instances or forwards_writes or shared["parameters"] or shared["deferred"]):
         return None
     return {"cluster": common, "instances": instances, "forwards_writes": forwards_writes}

@@ -16,7 +16,7 @@ from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.services.pi.access import READ_DETAILS, READ_HISTORIES, read_histories, read_local_histories
 from aurora_mysql.manager.services.pi.dimensions import GROUPS, Grouping, check_filter
 from aurora_mysql.manager.services.pi.local_reads import find_example, read_extremes, read_keys, read_series
-from aurora_mysql.manager.services.rds.records import get_process_id, list_instances
+from aurora_mysql.manager.services.rds.records import get_process_id, list_visible_instances
 
 SERVICE = Service("pi")
 READ_HISTORIES.register(SERVICE, read_local_histories)
@@ -40,7 +40,7 @@ def _derive_retention(manager: Manager, cluster: ClusterRef) -> dict[str, float]
     """Return the seconds for which each instance keeps its history. Its own period overrides the cluster's."""
     member: Final = "PerformanceInsightsRetentionPeriod"
     periods_s: dict[str, float] = {}
-    for record in list_instances(manager.document, cluster.identifier):
+    for record in list_visible_instances(manager.document, cluster.identifier):
         days = record["attributes"].get(member) or cluster.attributes.get(member) or 0
         if days > 0:
             periods_s[get_process_id(record)] = min(days * _DAY_S, MAX_RETENTION_S)

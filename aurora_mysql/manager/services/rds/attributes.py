@@ -31,6 +31,7 @@ _COMMON_LOG_TYPES = ("audit", "error", "general", "slowquery")
 LOG_TYPES = {MYSQL: _COMMON_LOG_TYPES, POSTGRESQL: (*_COMMON_LOG_TYPES, POSTGRESQL_LOG)}
 MAX_TEXT_CHARS = 255
 
+_SYSTEM_DATABASES = ("mysql", "sys", "information_schema", "performance_schema")
 _RANGES = {
     "Port": (1150, 65535),
     "BackupRetentionPeriod": (1, 35),
@@ -78,6 +79,13 @@ def check_http_endpoint(attributes: ClusterAttributes) -> None:
 def name_default_group(cluster: ClusterAttributes) -> str:
     """Return the default parameter group of the cluster with these attributes, and of its instances."""
     return f"default.{get_family(cluster['Engine'], cluster['EngineVersion'])}"
+
+
+def check_database_name(name: str | None) -> None:
+    if name and (not re.fullmatch(r"[A-Za-z][A-Za-z0-9_]{0,63}", name) or name.lower() in _SYSTEM_DATABASES):
+        raise InvalidParameter(
+            "DatabaseName must be a letter and up to 63 letters, digits and underscores, and no system database."
+        )
 
 
 def check_password(password: str) -> str:

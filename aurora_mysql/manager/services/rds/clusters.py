@@ -22,6 +22,7 @@ from aurora_mysql.manager.services.rds.attributes import (
     CLUSTER_PARAMETERS,
     apply_cluster_parameters,
     apply_instance_parameters,
+    check_database_name,
     check_password,
 )
 from aurora_mysql.manager.services.rds.auto_pause import derive_settings, note_auto_pause, report_pauses
@@ -34,11 +35,18 @@ from aurora_mysql.manager.services.rds.keys import check_key
 from aurora_mysql.manager.services.rds.lifecycle import request_restart
 from aurora_mysql.manager.services.rds.maintenance import split_changes
 from aurora_mysql.manager.services.rds.major_versions import check_upgrade, queue_upgrade
-from aurora_mysql.manager.services.rds.names import CLUSTER_RESOURCE, find_resources, format_arn, resolve_name
+from aurora_mysql.manager.services.rds.names import (
+    CLUSTER_RESOURCE,
+    find_resources,
+    format_arn,
+    is_hidden,
+    resolve_name,
+)
 from aurora_mysql.manager.services.rds.new_cluster import NEW_CLUSTER_PARAMETERS, add_cluster
 from aurora_mysql.manager.services.rds.observer import SILENT, Observer, find_writer, list_serving_readers
 from aurora_mysql.manager.services.rds.password_policy import fetch_policy_for
 from aurora_mysql.manager.services.rds.renames import NameLocks, build_identity, check_cluster_name, rename_cluster
+from aurora_mysql.manager.services.rds.secondaries import refuse_member
 from aurora_mysql.manager.services.rds.time_windows import DAY_S
 from aurora_mysql.manager.tables.clusters import ClusterRecord, InstanceRecord
 from aurora_mysql.manager.tables.document import Document, select_fields
@@ -49,7 +57,6 @@ _INVALID_STATE, _INVALID_COMBINATION = "InvalidDBClusterStateFault", "InvalidPar
 _NEW_NAME, _INSTANCE_GROUP = "NewDBClusterIdentifier", "DBInstanceParameterGroupName"
 #: A writer that hangs is a reason to fail over, and delays the status. Clients give up after a minute.
 _FAILOVER_STATUS_TIMEOUT_S = 30.0
-_SYSTEM_DATABASES = ("mysql", "sys", "information_schema", "performance_schema")
 _FILTERS = {
     "db-cluster-id": "DBClusterIdentifier",
     "db-cluster-resource-id": "DbClusterResourceId",
@@ -104,27 +111,26 @@ async def describe_db_clusters(call: Call) -> Params:
 
 @SERVICE.action(
     "CreateDBCluster",
-    f"{NEW_CLUSTER_PARAMETERS} MasterUsername MasterUserPassword DatabaseName StorageEncrypted",
+    f"{NEW_CLUSTER_PARAMETERS} MasterUsername MasterUserPassword DatabaseName StorageEncrypted"
+    " GlobalClusterIdentifier EnableGlobalWriteForwarding PreSignedUrl",
     CLUSTER_RESOURCE,
 )
 async def create_db_cluster(call: Call) -> Params:
-    params, database = call.params, call.params.get("DatabaseName")
+    creation = hooks.Creation(call.params, "empty")
+    for prepare in hooks.CREATIONS:
+        creation = await prepare(call) or creation
+    params, database = creation.params, creation.params.get("DatabaseName")
     if not re.fullmatch(r"[A-Za-z][A-Za-z0-9_]{0,31}", params.get("MasterUsername", "")):
         raise InvalidParameter("MasterUsername must be a letter and up to 31 letters, digits and underscores.")
-    if database and (
-        not re.fullmatch(r"[A-Za-z][A-Za-z0-9_]{0,63}", database) or database.lower() in _SYSTEM_DATABASES
-    ):
-        raise InvalidParameter(
-            "DatabaseName must be a letter and up to 63 letters, digits and underscores, and no system database."
-        )
+    check_database_name(database)
     if params.get("KmsKeyId") and not params.get("StorageEncrypted"):
         raise ApiError(_INVALID_COMBINATION, "KmsKeyId needs StorageEncrypted.")
     key = await check_key(call.manager, params.get("KmsKeyId", "")) if params.get("StorageEncrypted") else ""
     async with call.manager.store.change() as document:
-        record = add_cluster(call, document, params, {"kind": "empty", "key": key})
-        if records.find_pending_password(record) is None:
+        record = add_cluster(call, document, params, {"kind": creation.kind, "key": key})
+        if creation.kind == "empty" and records.find_pending_password(record) is None:
             raise InvalidParameter("Specify MasterUserPassword or ManageMasterUserPassword.")
-        if database:
+        if creation.kind == "empty" and database:
             records.queue_operation(record, records.CREATE_DATABASE, name=database)
     return await _respond(call, document, record)
 
@@ -132,7 +138,7 @@ async def create_db_cluster(call: Call) -> Params:
 @SERVICE.action(
     "ModifyDBCluster",
     f"{CLUSTER_PARAMETERS} ApplyImmediately MasterUserPassword RotateMasterUserPassword AllowMajorVersionUpgrade"
-    f" CloudwatchLogsExportConfiguration {_NEW_NAME} {_INSTANCE_GROUP}",
+    f" CloudwatchLogsExportConfiguration EnableGlobalWriteForwarding {_NEW_NAME} {_INSTANCE_GROUP}",
     find_resources("cluster", "DBClusterIdentifier", _NEW_NAME),
 )
 async def modify_db_cluster(call: Call) -> Params:
@@ -251,7 +257,7 @@ def mark_for_deletion(call: Call, document: Document, record: ClusterRecord, par
         records.require_status(record, "available", "starting", "stopping", "stopped")
     for check in hooks.DELETE_CHECKS:
         check(hooks.Change(call, document, record, params))
-    for instance in (entry["attributes"] for entry in records.list_instances(document, name)):
+    for instance in (entry["attributes"] for entry in records.list_visible_instances(document, name)):
         if instance["DBInstanceStatus"] != "deleting":
             if not params.get("DeleteDBInstances"):
                 raise ApiError(_INVALID_STATE, "The cluster still has DB instances. Delete them first.")
@@ -271,7 +277,7 @@ async def failover_db_cluster(call: Call) -> Params:
     status = await observer.fetch(cluster, _FAILOVER_STATUS_TIMEOUT_S)
     if status is None and observer.is_silent(cluster.resource_id):
         raise ApiError(_INVALID_STATE, f"The writer of DBCluster {name} is not known now: {SILENT}.")
-    writer, readers = find_writer(status), list_serving_readers(status)
+    writer, readers = find_writer(status), [name for name in list_serving_readers(status) if not is_hidden(name)]
     async with manager.store.change() as document:
         record, target = _find(call, document), None
         records.require_status(record, "available")
@@ -294,6 +300,7 @@ async def stop_db_cluster(call: Call) -> Params:
     async with call.manager.store.change() as document:
         record = _find(call, document)
         _refuse_home(record, "Stop it with `aurora-mysql stop`.")
+        refuse_member(record, "be stopped")
         records.require_status(record, "available", "starting")
         record["attributes"]["Status"] = "stopping"
     return await _respond(call, document, record)

@@ -15,7 +15,8 @@ from aurora_mysql.manager.services.rds.client_addresses import ClientAddresses
 from aurora_mysql.manager.services.rds.maintenance import describe_pending
 from aurora_mysql.manager.services.rds.observer import SILENT, Observer, find_writer, index_members, is_serving
 from aurora_mysql.manager.services.rds.reconciler.delays import Delays
-from aurora_mysql.manager.services.rds.records import list_instances
+from aurora_mysql.manager.services.rds.records import list_visible_instances
+from aurora_mysql.manager.services.rds.secondaries import is_secondary, is_seeding
 from aurora_mysql.manager.services.rds.zones import choose_shown_zone, find_zone, is_multi_az, list_machine_zones
 from aurora_mysql.manager.tables.backups import SnapshotRecord
 from aurora_mysql.manager.tables.clusters import Backtrack, ClusterRecord, InstanceRecord
@@ -143,16 +144,17 @@ def _describe_cluster(
 ) -> Params:
     record = document[CLUSTERS][cluster.identifier]
     is_silent = manager.get_component(Observer).is_silent(cluster.resource_id)
-    instances = list_instances(document, cluster.identifier)
+    instances = list_visible_instances(document, cluster.identifier)
     names = [instance["attributes"]["DBInstanceIdentifier"] for instance in instances]
     writer = find_writer(status)
     if writer is None and not any(map(is_serving, index_members(status).values())):
         # As in Aurora, a cluster that is stopped or being created shows the instance that is meant to be its writer.
         writer = record["last_writer"] if record.get("last_writer") in names else next(iter(names), None)
+    has_writer = not (is_seeding(record) or is_secondary(cluster))
     members = [
         {
             "DBInstanceIdentifier": name,
-            "IsClusterWriter": name == writer,
+            "IsClusterWriter": name == writer and has_writer,
             "DBClusterParameterGroupStatus": "in-sync",
             "PromotionTier": instance["attributes"]["PromotionTier"],
         }

@@ -12,8 +12,10 @@ from aurora_mysql.cluster.state.config import ClusterConfig, connect_address
 from aurora_mysql.cluster.state.config_checks import DNS_LABEL
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES
 from aurora_mysql.manager.core.context import Manager
+from aurora_mysql.manager.services.global_clusters.merging import list_members
 from aurora_mysql.manager.services.rds.addresses import CUSTOM_ENDPOINTS, get_routing_address
 from aurora_mysql.manager.services.rds.engines import MYSQL
+from aurora_mysql.manager.services.rds.names import is_hidden
 from aurora_mysql.manager.tables.document import Document
 from aurora_mysql.manager.tables.network import ClusterEndpoint
 
@@ -29,6 +31,7 @@ class Kind(Enum):
     CUSTOM = "cluster-custom-"
     #: This is the form of RDS Proxy, so AWS's drivers know that the name leads to no particular instance.
     ROUTING = "proxy-"
+    GLOBAL = "global-"
     INSTANCE = ""
 
 
@@ -87,8 +90,12 @@ def list_endpoints(config: ClusterConfig, document: Document) -> Iterator[Endpoi
             yield Endpoint(Kind.ROUTING, name, name, connect_address(config.routing_host), config.routing_host)
         elif not is_home and attributes["Engine"] == MYSQL:
             yield Endpoint(Kind.ROUTING, name, name, get_routing_address(attributes))
+        membership = record.get("global_cluster")
+        shared = None if membership is None else document["rds.global_clusters"].get(membership["id"])
+        if shared is not None and attributes["DbClusterResourceId"] in list_members(shared):
+            yield Endpoint(Kind.GLOBAL, shared["settings"]["name"], name, attributes["Endpoint"])
     for name, instance in document[INSTANCES].items():
-        if (endpoint := instance["attributes"].get("Endpoint")) is not None:
+        if (endpoint := instance["attributes"].get("Endpoint")) is not None and not is_hidden(name):
             yield Endpoint(Kind.INSTANCE, name, instance["attributes"]["DBClusterIdentifier"], endpoint["Address"])
     for name, custom in document[CUSTOM_ENDPOINTS].items():
         yield Endpoint(Kind.CUSTOM, name, custom["DBClusterIdentifier"], custom["Endpoint"])

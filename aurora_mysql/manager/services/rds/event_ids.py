@@ -34,6 +34,10 @@ _NUMBERS_BY_SOURCE = {
         r"Export task \S+ completed": 164,
     },
     "db-cluster": {
+        r"Global switchover to DB cluster \S+ in Region \S+ started": 181,
+        r"Global switchover to DB cluster \S+ in Region \S+ finished": 185,
+        r"Global switchover to DB cluster \S+ in Region \S+ failed": 187,
+        r"Global failover to DB cluster \S+ in Region \S+ completed": 238,
         r"Export task \S+ failed": 234,
         r"Export task \S+ canceled": 235,
         r"Export task \S+ completed": 236,

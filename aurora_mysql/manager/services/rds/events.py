@@ -19,7 +19,7 @@ from aurora_mysql.manager.core.errors import InvalidParameter
 from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.paging import by_members, paginate
 from aurora_mysql.manager.services.rds.event_ids import format_event_id
-from aurora_mysql.manager.services.rds.names import format_arn
+from aurora_mysql.manager.services.rds.names import format_arn, is_hidden
 from aurora_mysql.manager.services.sns import outbox
 from aurora_mysql.manager.services.sns.messages import format_time
 from aurora_mysql.manager.services.sns.topic_policy import admits_source
@@ -50,6 +50,8 @@ def record_event(document: Document, source_type: str, name: str, categories: Se
 
     The beginning of `message` selects the event's id in event_ids.py.
     """
+    if source_type == "db-instance" and is_hidden(name):
+        return
     event: EventRecord = {
         "SourceType": source_type,
         "SourceIdentifier": name,

@@ -61,6 +61,14 @@ class Change[R: (ClusterRecord, InstanceRecord)]:
             call.refuse_if_denied(arn)
 
 
+@dataclass(frozen=True, slots=True)
+class Creation:
+    """The complete parameters of CreateDBCluster, and the key in SOURCES that creates the cluster's data."""
+
+    params: Params
+    kind: str
+
+
 class OperationError(AuroraError):
     """A queued operation can never succeed. The reconciler drops it, and records the message as an event."""
 
@@ -68,6 +76,8 @@ class OperationError(AuroraError):
 #: A check raises ApiError to refuse the request, and may change the record and the document.
 type Check[R: (ClusterRecord, InstanceRecord)] = Callable[[Change[R]], None]
 
+#: Awaited first in CreateDBCluster. Each returns None unless the request is one that it has to complete.
+CREATIONS: list[Callable[[Call], Awaitable[Creation | None]]] = []
 #: Run when a cluster is created, restored or modified.
 CLUSTER_CHECKS: list[Check[ClusterRecord]] = []
 #: Run when an instance is created or modified.
@@ -76,6 +86,8 @@ INSTANCE_CHECKS: list[Check[InstanceRecord]] = []
 REBOOT_CHECKS: list[Check[InstanceRecord]] = []
 #: Run in DeleteDBCluster, before remaining instances make it fail. `record["final_snapshot"]` is a name or None.
 DELETE_CHECKS: list[Check[ClusterRecord]] = []
+#: Run in DeleteDBInstance with the record of the cluster, after the instance is marked.
+INSTANCE_DELETIONS: list[Callable[[Manager, Document, ClusterRecord], None]] = []
 
 #: Awaited once a cluster that is being deleted has no processes, while its directory is whole. They must be repeatable.
 #: The deletion waits until they succeed.

@@ -25,6 +25,7 @@ from aurora_mysql.manager.services.rds.names import (
     INSTANCE_RESOURCE,
     check_identifier,
     find_resources,
+    is_hidden,
 )
 from aurora_mysql.manager.services.rds.new_cluster import require_provisioning
 from aurora_mysql.manager.services.rds.renames import NameLocks, rename_instance
@@ -81,7 +82,8 @@ def _refuse_status(record: InstanceRecord, *refused: str) -> None:
 async def describe_db_instances(call: Call) -> Params:
     await sync_home(call.manager)
     document, params = call.manager.document, call.params
-    found = [_find(call, document)[0]] if params.get("DBInstanceIdentifier") else list(document[INSTANCES].values())
+    visible = [record for name, record in document[INSTANCES].items() if not is_hidden(name)]
+    found = [_find(call, document)[0]] if params.get("DBInstanceIdentifier") else visible
     key = by_members("InstanceCreateTime", "DBInstanceIdentifier")
     page = paginate(params, "DBInstances", apply_filters(params, found, _FILTERS), lambda one: key(one["attributes"]))
     return page | {"DBInstances": await describe_instances(call.manager, document, page["DBInstances"])}
@@ -231,4 +233,6 @@ async def delete_db_instance(call: Call) -> Params:
         siblings = records.list_instances(document, cluster["attributes"]["DBClusterIdentifier"])
         if cluster["is_home"] and {s["attributes"]["DBInstanceStatus"] for s in siblings} <= {"deleting", "creating"}:
             raise ApiError("InvalidDBClusterStateFault", "The cluster in the manager's directory needs an instance.")
+        for follow in hooks.INSTANCE_DELETIONS:
+            follow(call.manager, document, cluster)
     return await _respond(call, document, record)

@@ -19,7 +19,8 @@ from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.services.rds import hooks, records
 from aurora_mysql.manager.services.rds.attributes import name_default_group
 from aurora_mysql.manager.services.rds.engines import MYSQL, MYSQL_FAMILIES, get_mysql_version
-from aurora_mysql.manager.services.rds.observer import Observer, index_members
+from aurora_mysql.manager.services.rds.observer import Observer, index_members, is_leader
+from aurora_mysql.manager.services.rds.secondaries import is_seeding
 from aurora_mysql.manager.tables.clusters import ClusterRecord
 from aurora_mysql.manager.tables.document import Document
 from aurora_mysql.util.formats import Format
@@ -110,9 +111,11 @@ def _find_settled(record: ClusterRecord) -> tuple[EngineVersion, bool] | None:
 async def follow_writer(manager: Manager, cluster: ClusterRef) -> None:
     """Correct the record if the cluster's writer has another major version or lower_case_table_names."""
     members = index_members(manager.get_component(Observer).get_last(cluster.resource_id)).values()
-    seen = next((member.get("engine") for member in members if member["role"] == "writer"), None)
+    seen = next((member.get("engine") for member in members if is_leader(member)), None)
     recorded = _find_settled(manager.document[CLUSTERS][cluster.identifier])
-    if seen is None or recorded in (None, (get_mysql_version(seen["version"]), seen["lower_case_table_names"])):
+    if seen is None or is_seeding(manager.document[CLUSTERS][cluster.identifier]):
+        return
+    if recorded in (None, (get_mysql_version(seen["version"]), seen["lower_case_table_names"])):
         return
     try:  # the status comes from a heartbeat, which may predate an upgrade
         result = await cluster.query("SELECT @@version, @@lower_case_table_names", timeout_s=_QUERY_TIMEOUT_S)

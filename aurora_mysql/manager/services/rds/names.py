@@ -9,6 +9,14 @@ from aurora_mysql.manager.core.context import Call, FindResources, Manager
 from aurora_mysql.manager.core.errors import InvalidParameter
 
 MAX_IDENTIFIER_CHARS = 63
+#: The ARNs of this kind have no region.
+GLOBAL_KIND = "global-cluster"
+#: The API doesn't show an instance whose name begins with this. A request can't choose such a name.
+HIDDEN_PREFIX = "headless--"
+
+
+def is_hidden(instance: str) -> bool:
+    return instance.startswith(HIDDEN_PREFIX)
 
 
 def check_identifier(text: str, parameter: str, max_chars: int = MAX_IDENTIFIER_CHARS) -> str:
@@ -31,6 +39,8 @@ def add_suffix(name: str, suffix: str, max_chars: int = MAX_IDENTIFIER_CHARS) ->
 
 def format_arn(manager: Manager, kind: str, name: str) -> str:
     """Return the ARN of a resource of a kind such as "cluster", "db" or "cluster-snapshot"."""
+    if kind == GLOBAL_KIND:
+        return f"arn:aws:rds::{manager.account}:{kind}:{name}"
     return manager.format_arn("rds", f"{kind}:{name}")
 
 

@@ -91,7 +91,17 @@ def index_members(status: StatusDocument | None) -> dict[str, InstanceStatus]:
 
 
 def find_writer(status: StatusDocument | None) -> str | None:
-    return next((name for name, member in index_members(status).items() if member["role"] == "writer"), None)
+    """Return the writer, or in a secondary region the instance that stores the primary's redo in its place."""
+    return next((name for name, member in index_members(status).items() if is_leader(member)), None)
+
+
+def is_leader(member: InstanceStatus) -> bool:
+    return member["role"] == "writer" or member.get("is_leader", False)
+
+
+def is_following(status: StatusDocument | None) -> bool:
+    """Return whether the cluster has a leader that is not a writer."""
+    return any(member.get("is_leader") for member in index_members(status).values())
 
 
 def is_serving(member: InstanceStatus | None) -> bool:
@@ -100,4 +110,4 @@ def is_serving(member: InstanceStatus | None) -> bool:
 
 
 def list_serving_readers(status: StatusDocument | None) -> list[str]:
-    return [name for name, member in index_members(status).items() if member["role"] != "writer" and is_serving(member)]
+    return [name for name, member in index_members(status).items() if not is_leader(member) and is_serving(member)]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from aurora_mysql.catalog.engine_versions import ENGINE_VERSIONS
 from aurora_mysql.manager.core.context import Call, Service
-from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.errors import InvalidParameter
 from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.paging import by_members, paginate
 from aurora_mysql.manager.services.rds.attributes import LOG_TYPES
@@ -82,7 +82,7 @@ async def describe_db_engine_versions(call: Call) -> Params:
             "SupportsLocalWriteForwarding": engine == MYSQL,
             "SupportsReadReplica": False,
             "SupportsParallelQuery": False,
-            "SupportsGlobalDatabases": False,
+            "SupportsGlobalDatabases": call.manager.has_several_machines,
         }
         for engine, version in _list_versions(call.params)
         if call.params.get("DBParameterGroupFamily") in (None, "", get_family(engine, version))
@@ -123,14 +123,6 @@ async def describe_orderable_db_instance_options(call: Call) -> Params:
         options,
         lambda one: (one["EngineVersion"], positions[one["DBInstanceClass"]]),
     )
-
-
-@SERVICE.action("DescribeGlobalClusters", "GlobalClusterIdentifier Filters MaxRecords Marker")
-async def describe_global_clusters(call: Call) -> Params:
-    """Return no global cluster, because the API can't create one. Terraform asks whenever it reads a cluster."""
-    if name := call.params.get("GlobalClusterIdentifier"):
-        raise ApiError("GlobalClusterNotFoundFault", f"Global cluster {name[:200]} not found.", status=404)
-    return {"GlobalClusters": []}
 
 
 @SERVICE.action("DescribePendingMaintenanceActions", "ResourceIdentifier Filters MaxRecords Marker")

@@ -8,7 +8,7 @@ from typing import Unpack
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES, ClusterRef
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import ApiError
-from aurora_mysql.manager.services.rds.names import resolve_name
+from aurora_mysql.manager.services.rds.names import is_hidden, resolve_name
 from aurora_mysql.manager.tables.clusters import ClusterRecord, InstanceRecord, OperationArguments
 from aurora_mysql.manager.tables.document import Document
 
@@ -35,7 +35,7 @@ def find_instance(manager: Manager, document: Document, text: str) -> InstanceRe
     name = resolve_name(manager, "db", text)
     # The ids in the home cluster's configuration may have capitals.
     record = next((record for key, record in document[INSTANCES].items() if key.lower() == name), None)
-    if record is None:
+    if record is None or is_hidden(name):
         raise ApiError("DBInstanceNotFoundFault", f"DBInstance {text[:200]} not found.", status=404)
     return record
 
@@ -43,6 +43,12 @@ def find_instance(manager: Manager, document: Document, text: str) -> InstanceRe
 def list_instances(document: Document, cluster: str) -> list[InstanceRecord]:
     """Return the records of a cluster's instances, oldest first."""
     return [record for record in document[INSTANCES].values() if record["attributes"]["DBClusterIdentifier"] == cluster]
+
+
+def list_visible_instances(document: Document, cluster: str) -> list[InstanceRecord]:
+    """Return a cluster's instances without the hidden one that a member of a global cluster may have."""
+    instances = list_instances(document, cluster)
+    return [one for one in instances if not is_hidden(one["attributes"]["DBInstanceIdentifier"])]
 
 
 def get_process_id(instance: InstanceRecord) -> str:

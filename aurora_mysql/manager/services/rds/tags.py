@@ -7,6 +7,7 @@ from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
 from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.tags import add_tags, list_tags, remove_tags
 from aurora_mysql.manager.services.rds.hooks import RESOURCE_KINDS
+from aurora_mysql.manager.services.rds.names import GLOBAL_KIND, format_arn, resolve_name
 from aurora_mysql.manager.tables.document import Document
 
 SERVICE = Service("rds")
@@ -26,9 +27,11 @@ def _find_resource(call: Call) -> list[str]:
 def _require_resource(call: Call, document: Document) -> str:
     """Return the ARN in `ResourceName`. Raises ApiError unless that resource exists."""
     [arn], prefix = _find_resource(call), call.manager.format_arn("rds", "")
-    kind, _, name = arn.removeprefix(prefix).partition(":")
-    if not arn.startswith(prefix) or kind not in RESOURCE_KINDS:
-        raise InvalidParameter(f"ResourceName must be {prefix}KIND:NAME, with one of {', '.join(RESOURCE_KINDS)}.")
+    kind = next((kind for kind in RESOURCE_KINDS if arn.startswith(format_arn(call.manager, kind, ""))), None)
+    if kind is None:
+        kinds = ", ".join(kind for kind in RESOURCE_KINDS if kind != GLOBAL_KIND)
+        raise InvalidParameter(f"ResourceName must be {prefix}KIND:NAME with one of {kinds}, or a GlobalClusterArn.")
+    name = resolve_name(call.manager, kind, arn)
     if not RESOURCE_KINDS[kind].exists(document, name):
         raise ApiError(RESOURCE_KINDS[kind].not_found, f"{arn[:300]} not found.", status=404)
     return arn

@@ -10,10 +10,12 @@ from aurora_mysql.cluster.process.status_document import StatusDocument
 from aurora_mysql.manager.services.rds.observer import (
     find_writer,
     index_members,
+    is_leader,
     is_serving,
     list_serving_readers,
 )
 from aurora_mysql.manager.services.rds.records import CREATE_DATABASE, SET_PASSWORD
+from aurora_mysql.manager.services.rds.secondaries import is_seeding
 from aurora_mysql.manager.tables.clusters import ClusterRecord, InstanceRecord
 
 
@@ -128,6 +130,7 @@ def plan_running(
         elif len(members) > 1 and (name != writer or (successors and not members.keys() & set(deleting) - {name})):
             yield Step(Kind.REMOVE_INSTANCE, name)  # the writer goes last, so that it fails over only once
     is_initialized = not any(op["kind"] in (SET_PASSWORD, CREATE_DATABASE) for op in cluster["operations"])
+    is_initialized = is_initialized and not is_seeding(cluster)
     for record in instances:
         if _status(record) == "deleting":
             continue
@@ -171,7 +174,7 @@ def _plan_instance(
     elif restart is None or restart["pid"] != member["pid"]:
         if is_usable:
             yield Step(Kind.MARK_AVAILABLE, name)
-    elif member["role"] != "writer" or not restart["may_fail_over"]:
+    elif not is_leader(member) or not restart["may_fail_over"]:
         yield Step(Kind.REBOOT, name)
     # The writer waits for readers that are about to serve, because a failover to one of them is its shortest outage.
     elif all(other is record or _status(other) == "available" for other in instances):

@@ -20,16 +20,24 @@ from aurora_mysql.manager.services.rds.engines import get_mysql_port
 from aurora_mysql.manager.services.rds.events import record_event
 from aurora_mysql.manager.services.rds.home import sync_home
 from aurora_mysql.manager.services.rds.lifecycle import remove_cluster_record, remove_instance_record
-from aurora_mysql.manager.services.rds.observer import PATIENT_TIMEOUT_S, Observer, find_writer, index_members
+from aurora_mysql.manager.services.rds.names import is_hidden
+from aurora_mysql.manager.services.rds.observer import (
+    PATIENT_TIMEOUT_S,
+    Observer,
+    find_writer,
+    index_members,
+    is_following,
+)
 from aurora_mysql.manager.services.rds.reconciler import directory, disposal
 from aurora_mysql.manager.services.rds.reconciler.launcher import Launcher, stop_processes
 from aurora_mysql.manager.services.rds.reconciler.operations import REQUEST_TIMEOUT_S, check_listening
 from aurora_mysql.manager.services.rds.reconciler.plan import Kind, Observation, Step
-from aurora_mysql.manager.services.rds.records import list_instances
+from aurora_mysql.manager.services.rds.records import CREATE_DATABASE, SET_PASSWORD, UPGRADE_ENGINE, list_instances
 from aurora_mysql.manager.services.rds.restart_events import RestartReporter
 from aurora_mysql.manager.tables.clusters import ClusterRecord, InstanceEndpoint
 from aurora_mysql.manager.tables.document import Document
 
+_WRITING_OPERATIONS = (SET_PASSWORD, CREATE_DATABASE, UPGRADE_ENGINE)
 #: By the status that ends, an instance's event.
 _INSTANCE_EVENTS = {
     "creating": ("creation", "DB instance created"),
@@ -172,7 +180,8 @@ class StepRunner:
     def _record_writer(self, document: Document, name: str) -> None:
         """Record a failover, whether the API, the command line or a failure has caused it."""
         record = document[CLUSTERS][self.cluster.identifier]
-        if record.get("last_writer", name) != name:
+        names = record.get("last_writer", name), name
+        if names[0] != name and not (is_following(self.seen.status) or any(map(is_hidden, names))):
             message = f"Completed failover to DB instance: {name}"
             record_event(document, "db-cluster", self.cluster.identifier, ["failover"], message)
             record_event(document, "db-instance", name, ["failover"], "DB instance promoted to writer")
@@ -181,6 +190,8 @@ class StepRunner:
     async def _run_operation(self) -> None:
         operation, name, failure = self._record["operations"][0], self.cluster.identifier, ""
         try:
+            if operation["kind"] in _WRITING_OPERATIONS and is_following(self.seen.status):
+                raise hooks.OperationError(f"A change ({operation['kind']}) is dropped, since this is now a secondary")
             await hooks.OPERATIONS[operation["kind"]](self.manager, self.cluster, operation["arguments"])
         except hooks.OperationError as error:
             failure = str(error)

@@ -34,7 +34,7 @@ _ZONES = 3
 
 @dataclass(frozen=True, slots=True)
 class HomeView:
-    """The leader's machine, and the machines of the home cluster's primary region, which every cluster follows."""
+    """The leader's machine, and the home cluster's machines that are not leaving, which every cluster follows."""
 
     own: str
     machines: tuple[str, ...]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Unpack
 
 from aurora_mysql.cluster.fleet.forced_recovery import is_recovered, is_recovery_unfinished
@@ -98,7 +98,11 @@ class MachineStepRunner(StepRunner):
             await hooks.SOURCES[source["kind"]](manager, cluster, source)
             config, own = describe_node(manager, cluster, self._record)
             state = cluster.directory.load()
-            await asyncio.to_thread(bootstrap_first_node, config, cluster.directory, state, own)
+            if not NodeDirectory(cluster.directory.root).exists:  # a secondary gets its roster from the primary
+                membership = manager.document[CLUSTERS][cluster.identifier].get("global_cluster")
+                region = manager.region.lstrip("-") if membership is None else membership["cluster_region"]
+                own = replace(own, region=region)
+                await asyncio.to_thread(bootstrap_first_node, config, cluster.directory, state, own)
             async with manager.store.change() as document:
                 fields: Machines = {
                     "founder": own.name,
@@ -171,7 +175,7 @@ def _prepare_new_cluster(change: hooks.Change[ClusterRecord]) -> None:
     change.record["machines"] = {
         "port": port,
         "is_spread": False,
-        "is_restored": source["kind"] != "empty",
+        "is_restored": source["kind"] not in ("empty", "secondary"),
         "token_until_s": 0,
         "founder": "",
         "cluster_id": "",
