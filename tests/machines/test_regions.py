@@ -8,14 +8,14 @@ from __future__ import annotations
 import hashlib
 import secrets
 import signal
-import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import closing
+from pathlib import Path
 
 import pymysql
 import pytest
 
+from aurora_mysql.encryption.local_key import create_key_file
 from tests.support.cluster import wait_for
 from tests.support.machines.fleet import Fleet
 from tests.support.machines.regions import check_writer, describe_region, wait_following
@@ -42,7 +42,7 @@ EAST, WEST = 1, 2
 def fleet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Fleet]:
     directory = tmp_path_factory.mktemp("regions")
     key = directory / "cluster.key"
-    subprocess.run([sys.executable, "-m", "aurora_mysql.cluster.cli", "key", "create", str(key)], check=True)
+    create_key_file(key)
     with closing(Fleet(directory, CONFIG)) as fleet:
         fleet.bootstrap("--key", f"local:{key}", "--region", "east")
         fleet.query(EAST, "CREATE DATABASE d")
@@ -188,6 +188,14 @@ def test_promotion_after_a_crash_keeps_durable_commits_and_the_old_primary_follo
     assert fleet[WEST].run("status").startswith("health            ok\n")
     (snapshot,) = fleet[WEST].status()["backup"]["snapshots"]
     assert snapshot.startswith("unplanned-global-failover-3-")
+
+
+def test_a_rotation_names_the_region_that_shares_the_old_key(fleet: Fleet, tmp_path: Path) -> None:
+    create_key_file(key := tmp_path / "new.key")
+    assert "not changed: region west" in fleet[EAST].run("key", "rotate", "--key", f"local:{key}")
+    assert [str(key) in fleet[number].run("key", "show") for number in (EAST, WEST)] == [True, False]
+    fleet.query(EAST, "INSERT INTO d.t (v) VALUES ('after the rotation')")
+    wait_replicated(fleet, EAST, WEST)
 
 
 def test_a_removed_region_stays_read_only_until_it_is_promoted(fleet: Fleet) -> None:

@@ -87,44 +87,41 @@ def test_a_different_row_and_a_lost_machine_are_found_from_another_machine(tmp_p
 
 
 @pytest.mark.exhaustive  # test_status_of_clusters.py has these states, without machines
-def test_a_second_region_sees_a_cluster_that_loses_its_key_and_is_stopped(tmp_path):
+def test_another_machine_sees_a_cluster_that_loses_its_key_and_is_stopped(tmp_path):
     config = "[manager]\nenabled = true\n[failover]\nmachine_timeout_s = 8\n"
     key, shop = tmp_path / "shop.key", {"DBClusterIdentifier": SHOP}
     create_key_file(key)
 
     def wait_for_health(state, problem=""):
         def find():
-            status = read_status(regions, 2)
+            status = read_status(pair, 2)
             return status["health"]["state"] == state and problem in str(status["health"]["problems"]) and status
 
         return wait_for(find, 150, f"the health {state}", every_s=1)
 
-    with closing(Fleet(tmp_path, config)) as regions:
-        regions.bootstrap("--region", "east")
-        regions.join(2, arguments=("--region", "west"))
-        api = Api(regions)
+    with closing(Fleet(tmp_path, config)) as pair:
+        pair.bootstrap()
+        pair.join(2)
+        api = Api(pair)
         options = {"MasterUsername": MASTER_USER, "MasterUserPassword": MASTER_PASSWORD, "KmsKeyId": f"local:{key}"}
         api.retry(1, "rds", "create_db_cluster", **shop, Engine="aurora-mysql", StorageEncrypted=True, **options)
         instance = {"DBInstanceIdentifier": "shop-1", "DBInstanceClass": "db.t3.medium", "Engine": "aurora-mysql"}
         api.retry(1, "rds", "create_db_instance", **shop, **instance)
         api.wait_for_instances(1, ["available"])
         status = wait_for_health("ok")
-        assert [status["clusters"][1][name] for name in ("name", "writer", "is_local")] == [SHOP, "shop-1", False]
-        assert status["warnings"] == ["region west has no copy of the API's clusters: shop"]
-        assert read_status(regions, 2, "--cluster", SHOP)["health"] == {"state": "ok", "problems": []}
-        done = regions[2].cli("verify")
-        assert done.returncode == 1 and "this machine has no part of shop" in done.stderr
+        assert [status["clusters"][1][name] for name in ("name", "writer")] == [SHOP, "shop-1"]
+        assert read_status(pair, 2, "--cluster", SHOP)["health"] == {"state": "ok", "problems": []}
 
         key.rename(tmp_path / "moved.key")
         wait_for_health("degraded", "cluster shop is unavailable (the encryption key is unavailable")
-        assert "not in the quorum of shop" in regions[1].run("machine", "list")
+        assert "not in the quorum of shop" in pair[1].run("machine", "list")
         (tmp_path / "moved.key").rename(key)
         wait_for_health("ok")
 
         api.retry(1, "rds", "stop_db_cluster", **shop)
-        wait_for(lambda: read_status(regions, 2)["clusters"][1]["state"] == "stopped", 150, "the stop", every_s=1)
+        wait_for(lambda: read_status(pair, 2)["clusters"][1]["state"] == "stopped", 150, "the stop", every_s=1)
         wait_for_health("ok")
-        done = regions[1].cli("verify")
+        done = pair[1].cli("verify")
         assert done.returncode == 0 and "cluster shop: skipped" in done.stderr
 
 

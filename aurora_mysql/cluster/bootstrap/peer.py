@@ -206,10 +206,8 @@ class PeerBootstrap:
                 state = (await client.fetch_states([address]))[address]
                 if isinstance(state, str) or state.get("region") in (None, own.region):
                     raise ConfigError(state if isinstance(state, str) else "it is not a member of another region")
-                if (admission := Admission(await client.join(address, request), key)).founds_region:
-                    self._admission = admission
-                    return ""
-                raise ConfigError(f"region {own.region} exists already, with other peers")
+                self._admission = Admission(await client.join(address, request), key)
+                return ""
             except ConfigError as error:
                 refusals.append(f"{address}: {error}")
         return f"no machine of [machines] primary_peers has admitted region {own.region}; {'; '.join(refusals)}"

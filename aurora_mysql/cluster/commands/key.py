@@ -98,7 +98,7 @@ class KeyCommands:
         if outcome.failures:
             _print_errors("not rotated", outcome.failures)
             raise ConfigError("the rotation is incomplete: keep both keys, fix what is named above, and repeat it")
-        print("\n".join(format_rotation(outcome)))
+        print("\n".join(format_rotation(outcome, selection.list_other_regions())))
         return 0
 
     def password(self, options: argparse.Namespace) -> int:
@@ -121,6 +121,10 @@ class _Selection:
             self.scope = self.directory.root.name
         # The supervisors have other working directories.
         self.moved_key = config.encryption_key and open_provider(config.encryption_key).name
+
+    def list_other_regions(self) -> list[str]:
+        regions = NodeDirectory(self._home.root).regions
+        return [] if regions is None else [one.name for one in regions.others]
 
     def run[T](self, work: Callable[[Machines], Awaitable[T]]) -> T:
         async def connect_and_work() -> T:

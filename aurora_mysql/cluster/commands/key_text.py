@@ -58,7 +58,7 @@ def format_row(row: KeyRow, machine_count: int) -> str:
     return f"{row['of']:<10} root key {row['root_key']}  {', '.join(row['keys'])}  {usable}{suffix}"
 
 
-def format_rotation(outcome: Outcome) -> list[str]:
+def format_rotation(outcome: Outcome, other_regions: Iterable[str] = ()) -> list[str]:
     """Return the lines that describe a complete rotation."""
     rotation, covered = outcome.rotation, outcome.list_keyrings(is_covered=True)
     new_key = rotation["new"]["key"]
@@ -78,6 +78,7 @@ def format_rotation(outcome: Outcome) -> list[str]:
     )
     foreign = (problem["text"] for survey in outcome.surveys.values() for problem in survey["foreign"])
     lines += _list_once(f"not changed: {text}, which need the key of their time" for text in foreign)
+    lines += [f"not changed: region {name}, which may need the old key: rotate it there too" for name in other_regions]
     if rotation["scope"] == ALL_CLUSTERS:
         old_keys = {old["key"] for old in rotation["old"]} - {new_key}
         settings = (item for survey in outcome.surveys.values() for item in survey["settings"].items())

@@ -14,6 +14,7 @@ from collections.abc import Awaitable, Callable
 from aurora_mysql.cluster.fleet import region_join
 from aurora_mysql.cluster.fleet.fleet_rpc import JoinRequest, JoinResponse, RegionRpc
 from aurora_mysql.cluster.fleet.join import NOT_READY
+from aurora_mysql.cluster.fleet.region_link import RegionLink
 from aurora_mysql.cluster.fleet.region_monitor import RegionMonitor
 from aurora_mysql.cluster.fleet.state import FleetState
 from aurora_mysql.cluster.members.group import InstanceGroup
@@ -43,6 +44,7 @@ class RegionRequests:
     def __init__(self, group: InstanceGroup, fleet: FleetState, monitor: RegionMonitor, hand_over: HandOver) -> None:
         self._group, self._fleet, self._monitor, self._hand_over = group, fleet, monitor, hand_over
         self._node_dir = fleet.node_dir
+        self._founding = asyncio.Lock()
 
     def _require_map(self) -> RegionMap:
         if self._node_dir.roster.list_unconverted():
@@ -146,23 +148,38 @@ class RegionRequests:
         """Admit a machine of another region. It joins that region's cluster, or founds it."""
         if self._node_dir.roster.list_unconverted():
             raise ControlError(f"region {region} {NOT_READY}: the second region is being converted")
-        regions = self._monitor.begin_map()
+        request = {**request, "region": region}
+        async with self._founding:  # of the machines that start together, only one may found their region
+            if (link := self._find_admitting_link(request)) is None:
+                return await self._found(request)
+        return await link.call(RegionRpc.admit(request=request), _FORWARD_TIMEOUT_S)
+
+    def _find_admitting_link(self, request: JoinRequest) -> RegionLink | None:
+        """Return the link to the machine's region, or None if the machine founds it."""
+        regions, region = self._monitor.begin_map(), request["region"]
         if not regions.is_member:
             raise ControlError(f"region {regions.own} was removed from its global database")
-        entry, link = regions.find(region), self._monitor.links.get(region)
-        if entry is not None:
-            is_empty = request.get("is_first") or [one.address for one in entry.machines] == [request["address"]]
-            if not is_empty or region == regions.term.region:
-                if link is None or self._monitor.find_leader(region) is None:
-                    raise ControlError(region_join.describe_absent(region, is_primary=region == regions.term.region))
-                return await link.call(RegionRpc.admit(request={**request, "region": region}), _FORWARD_TIMEOUT_S)
-        elif len(regions.members) >= MAX_REGIONS:
+        if (entry := regions.find(region)) is None:
+            return None
+        link, is_primary = self._monitor.links.get(region), region == regions.term.region
+        is_empty = request.get("is_first") or [one.address for one in entry.machines] == [request["address"]]
+        if link is not None and self._monitor.find_leader(region) is not None:
+            if is_empty:
+                raise ControlError(f"region {region} {NOT_READY}: another region of that name is running")
+            return link
+        if is_primary or not is_empty:
+            raise ControlError(region_join.describe_absent(region, is_primary=is_primary))
+        return None
+
+    async def _found(self, request: JoinRequest) -> JoinResponse:
+        regions, region = self._monitor.begin_map(), request["region"]
+        if regions.find(region) is None and len(regions.members) >= MAX_REGIONS:
             raise ControlError(f"a global database has at most {MAX_REGIONS} regions")
         if Format.REGIONS not in self._group.state.formats.active:
             raise ControlError("a new region needs this release on every machine: upgrade them, and try again")
         group = self._group
         regions, response = await asyncio.to_thread(
-            region_join.enroll_region, group.directory, group.state, group.root, regions, {**request, "region": region}
+            region_join.enroll_region, group.directory, group.state, group.root, regions, request
         )
         await self._monitor.publish(self._monitor.begin_map().merge(regions, is_same_region=True))
         log.info("region %s is added, with the machine %s", region, response["name"])

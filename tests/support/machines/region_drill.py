@@ -245,7 +245,7 @@ class RegionDrill:
         assert writer in fleet.numbers[self._primary]
         rows = fleet.eventually(writer, select := "SELECT * FROM d.transfer ORDER BY id")
         for number in fleet.hosts:
-            wait_for(lambda n=number: fleet.eventually(n, select, "reader") == rows, 30, f"the rows on {number}", 0.1)
+            wait_for(lambda n=number: fleet.eventually(n, select, "reader") == rows, 30, "the rows", every_s=0.1)
             assert fleet.eventually(number, _WRONG_ACCOUNTS, "reader") == []
         stored = {row[0] for row in rows}
         lost = self._load.acknowledged - stored - self._discarded
