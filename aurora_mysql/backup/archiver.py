@@ -80,6 +80,10 @@ class ArchiveStatus:
         }
 
 
+def read_time_us() -> int:
+    return time.time_ns() // 1000
+
+
 class Archiver:
     """The archiver of one writer's term. Its methods block, except :meth:`start`, :meth:`stop` and :meth:`status`.
 
@@ -88,6 +92,7 @@ class Archiver:
         limit_bytes: the redo that each copy of the volume may keep for the retention period; 0 for no limit.
         may_shorten: gives up the oldest restore points if the zones have no space for their redo.
         upload_settings: updates what a restore needs in the bucket besides the data. It raises AuroraError or OSError.
+        find_complete_us: returns the time up to which the volume has every commit, which lags in a secondary region.
     """
 
     def __init__(
@@ -99,9 +104,11 @@ class Archiver:
         limit_bytes: int,
         may_shorten: bool,
         upload_settings: Callable[[], None] = lambda: None,
+        find_complete_us: Callable[[], int] = read_time_us,
     ) -> None:
         self._store, self._reader, self._get_vdl = store, reader, get_vdl
         self._limit_bytes, self._may_shorten, self._upload_settings = limit_bytes, may_shorten, upload_settings
+        self._find_complete_us = find_complete_us
         #: The bucket has the volume's records below this LSN; 0 until the bucket has been listed.
         self._next_lsn = ZERO_LSN
         self.history = HistoryCheck(store, reader, get_vdl)
@@ -151,7 +158,7 @@ class Archiver:
     def upload(self) -> None:
         """Bring the bucket, if there is one, up to the present. A failure appears in :meth:`status`."""
         with self._upload_lock:
-            began_s, began_us, vdl = time.monotonic(), time.time_ns() // 1000, self._get_vdl()
+            began_s, began_us, vdl = time.monotonic(), self._find_complete_us(), self._get_vdl()
             error = self._attempt(self._store.location.refresh)
             if not self._store.location.is_bucket:
                 return

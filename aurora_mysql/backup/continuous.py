@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from aurora_mysql.backup.archiver import Archiver, ArchiveStatus
+from aurora_mysql.backup.archiver import Archiver, ArchiveStatus, read_time_us
 from aurora_mysql.backup.bucket_monitor import BucketMonitor
 from aurora_mysql.backup.scrub_schedule import ScrubSchedule
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
@@ -38,6 +38,7 @@ class ContinuousBackup:
         *,
         upload_settings: Callable[[], None] = lambda: None,
         check_settings: Callable[[], None] = lambda: None,
+        find_complete_us: Callable[[], int] = read_time_us,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         self._upload_interval_s = options.upload_interval_s
@@ -48,6 +49,7 @@ class ContinuousBackup:
             limit_bytes=options.limit_bytes,
             may_shorten=options.may_shorten,
             upload_settings=upload_settings,
+            find_complete_us=find_complete_us,
         )
         self.monitor = BucketMonitor(
             store,

@@ -281,6 +281,11 @@ class _VolumeLog:
         jump_us = history.measure_jump_us(reading)
         return history if jump_us is None else history.resume(reading, jump_us, self._vdl)
 
+    def find_complete_us(self) -> int | None:
+        if (recorded := self._store.clock.read()) is None or not recorded.complete_us:
+            return None
+        return max(recorded.complete_us, find_commit_time(self.read, self._vdl))
+
     def check_retained(self, bounds: Bounds) -> None:
         _check_retained(self._store.summarize(), self._limit(bounds), self._history.find_earliest)
 
@@ -323,6 +328,9 @@ class _BucketLog:
     def read_clock(self) -> ClockHistory | None:
         recorded = self._store.clock.read_from_bucket()
         return None if recorded is None else recorded.history
+
+    def find_complete_us(self) -> None:
+        return None  # a bucket may always lack the last commits, which a restore from it says
 
     def check_retained(self, bounds: Bounds) -> None:
         _check_retained(self._checkpoints, bounds, self._find_earliest)

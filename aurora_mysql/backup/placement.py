@@ -37,6 +37,10 @@ class NotRetainedError(TargetError):
     """The target is before the earliest state."""
 
 
+class NotReplicatedError(TargetError):
+    """A secondary region may lack commits from before the target."""
+
+
 class UnplacedTimeError(TargetError):
     """The commit times don't tell which commits precede `time_us`. `offers` describe the positions around it."""
 
@@ -74,6 +78,9 @@ class Log(Protocol):
     def read_clock(self) -> ClockHistory | None:
         """Return the history of the writers' clocks, or None if none is recorded."""
 
+    def find_complete_us(self) -> int | None:
+        """Return the time after which a secondary region may lack commits, or None for any other log."""
+
 
 def place(target: Target, source: Log, now_us: int) -> Bounds:
     """Return the bounds of `target`. Raises TargetError, or StorageError if the log can't be read."""
@@ -96,6 +103,11 @@ def _place_position(position: Position, source: Log) -> Bounds:
 
 def _place_time(time_us: int, source: Log, now_us: int) -> Bounds:
     """Return the bounds of the commits up to `time_us`, if exactly one period's clock has shown it, and is trusted."""
+    if (complete_us := source.find_complete_us()) is not None and time_us > complete_us:
+        raise NotReplicatedError(
+            f"this secondary region has the primary's commits only up to {format_instant(complete_us)}: choose an"
+            " earlier time, or restore its last commit"
+        )
     clock = source.read_clock() or _UNRECORDED
     found: dict[int, Bounds] = {}
     offers: dict[Lsn, str] = {}

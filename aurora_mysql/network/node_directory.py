@@ -30,7 +30,7 @@ from aurora_mysql.network.region_map import RegionMap
 from aurora_mysql.network.roster import Machine, Roster
 from aurora_mysql.util import path_checks
 from aurora_mysql.util.addresses import unmapped_host
-from aurora_mysql.util.durable_files import write_durably
+from aurora_mysql.util.durable_files import sync_directory, write_durably
 
 FORMAT_VERSION = 1
 #: Versions of the protocol between machines. A release supports its own and the previous one.
@@ -149,6 +149,12 @@ class NodeDirectory:
         write_durably(self.regions_path, json.dumps(regions.to_json(), indent=2).encode())
         with self._lock:
             self._regions = (0, 0), regions
+
+    def remove_regions(self) -> None:
+        self.regions_path.unlink()
+        sync_directory(self.directory)
+        with self._lock:
+            self._regions = None
 
     def find_machine(self, name: str) -> Machine | None:
         """Return a machine of the roster, or with a qualified name, of another region."""

@@ -125,8 +125,8 @@ class RegionMap:
 
     @property
     def members(self) -> list[Region]:
-        """The regions that are not removed. A region that was promoted during its removal stays."""
-        return [one for one in self.regions if not one.is_removed or one.name == self.term.region]
+        """The regions that are not removed."""
+        return [one for one in self.regions if not one.is_removed]
 
     def find(self, name: str) -> Region | None:
         return next((one for one in self.members if one.name == name), None)
@@ -187,10 +187,12 @@ class RegionMap:
         """Return the newer of each part. Only a machine of the own region can report that it has become independent."""
         if other.database_id != self.database_id:
             return other if is_same_region and other.created_us > self.created_us else self
-        merged = replace(self, term=max(self.term, other.term))
+        merged = self
         for region in other.regions:
             merged = merged.with_region(region)
-        return merged
+        # A region that was promoted before it learned of its removal must not replace the primary.
+        term = max(self.term, other.term, key=lambda one: (merged.find(one.region) is not None, one))
+        return replace(merged, term=term)
 
     def with_region(self, new: Region) -> RegionMap:
         """Return this map with `new`, unless it has a newer entry of that name."""

@@ -49,11 +49,13 @@ def send_seed(link: FrameSocket, point: RestorePoint, run_secret: bytes, on_prog
     link.send(END, (encode_manifest(state), exact_us))
 
 
-def receive_seed(link: FrameSocket, store: CheckpointStore, on_progress: Callable[[int], None]) -> tuple[str, int]:
+def receive_seed(
+    link: FrameSocket, store: CheckpointStore, on_progress: Callable[[int], None]
+) -> tuple[Checkpoint, int]:
     """Store a seed as a snapshot. `on_progress` gets each frame's bytes. Raises StorageError or OSError.
 
     Returns:
-        The snapshot's name, and the exact time of its last commit, which is 0 if that is unknown.
+        The snapshot, and the exact time of its last commit, which is 0 if that is unknown.
     """
     names, redo_bytes = defaultdict[Section, list[str]](list), 0
     # The lock holds off garbage collection. After a failure, the next full collection removes the chunks.
@@ -73,7 +75,7 @@ def receive_seed(link: FrameSocket, store: CheckpointStore, on_progress: Callabl
         manifest, exact_us = frame[1]
         state = _complete(decode_manifest(manifest, "the seed", store.chunks.read_index), names, redo_bytes, store)
         store.manifests.write_new(SNAPSHOTS, state.name, state, check)
-    return state.name, exact_us
+    return state, exact_us
 
 
 def _complete(

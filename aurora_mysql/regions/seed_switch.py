@@ -26,12 +26,13 @@ _RECORD_KEY = "location/seed.json"
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class SeedRecord:
-    """The seed `snapshot`, whose last commit has `time_us`, replaces the log that ends at `base_epoch` and `vdl`.
+    """The seed `snapshot`, which ends at `lsn` and `time_us`, replaces the log that ends at `base_epoch` and `vdl`.
 
     The field names are stored. Without a snapshot, no switch is pending.
     """
 
     snapshot: str = ""
+    lsn: Lsn = ZERO_LSN
     time_us: int = 0
     base_epoch: int = 0
     vdl: Lsn = ZERO_LSN
@@ -53,14 +54,14 @@ def finish_switch(root: Path, store: CheckpointStore) -> bool:
         return False
     record_switch(store, record)  # the writer may have crashed after the first zone
     with store.lock("alone") as check:
-        seed = store.snapshot(record.snapshot)
-        own_name = to_manifest_name(seed.lsn)
+        own_name = to_manifest_name(record.lsn)
 
         def add_checkpoint() -> None:
+            seed = store.snapshot(record.snapshot)  # only now, since that of an abandoned switch may have been deleted
             store.manifests.write(CHECKPOINTS, own_name, dataclasses.replace(seed, name=""))
 
         replaced = LogEnd(record.base_epoch, record.vdl)
-        is_switched = try_restart_log(root, store.cluster_id, replaced, seed.lsn, record.time_us, add_checkpoint)
+        is_switched = try_restart_log(root, store.cluster_id, replaced, record.lsn, record.time_us, add_checkpoint)
         if is_switched:
             check()
             _drop_earlier_history(store, own_name)

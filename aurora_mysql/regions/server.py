@@ -37,6 +37,8 @@ log = logging.getLogger(__name__)
 #: Ten secondaries with two requests each, and some that have been abandoned.
 _MAX_CONNECTIONS = 32
 _REQUEST_TIMEOUT_S, _SEND_TIMEOUT_S = 10.0, 300.0
+#: A secondary that still reads after this long makes progress. One that only reconnects doesn't.
+_PROGRESS_S = 60.0
 _FRAME_BYTES, _RECORDS_PER_YIELD = 1 << 20, 64
 
 
@@ -163,12 +165,14 @@ class RegionServer:
         if verdict != "ok":
             return
         self._holds.report(region, lsn, self._volume.vdl, time.monotonic())
+        began_s = time.monotonic()
         while (vdl := self._call(partial(self._stream.attach_region, link.socket, region, lsn + 1))) is not None:
             held_lsn = lsn
             for records in _group_frames(history.read_redo(history.reader.read, lsn + 1, vdl)):
                 link.send(REDO, (vdl, [(one.lsn, one.epoch, one.cpl, one.payload) for one in records]))
                 lsn = records[-1].lsn
-                self._holds.renew(region, held_lsn, time.monotonic())
+                if time.monotonic() - began_s > _PROGRESS_S:
+                    self._holds.renew(region, held_lsn, time.monotonic())
             if lsn < vdl:
                 link.send(ANSWER, refuse("behind"))
                 return

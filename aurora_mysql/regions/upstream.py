@@ -16,7 +16,7 @@ from aurora_mysql.redo.frames import ACK, HEARTBEAT, REDO, WELCOME, encode_frame
 from aurora_mysql.regions.appender import CommitCollector, LogAppender
 from aurora_mysql.regions.protocol import ANSWER, TUNNEL_TARGET, Answer, FrameSocket, RegionRequest
 from aurora_mysql.regions.seed import receive_seed
-from aurora_mysql.storage.checkpoints.store import CheckpointStore
+from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.volume.volume import Volume
 
 #: A frame can have 4 MiB, and an answer may need the sender's bucket.
@@ -86,10 +86,10 @@ class Upstream:
 
     async def fetch_seed(
         self, source: Source, request: RegionRequest, store: CheckpointStore, on_progress: Callable[[int], None]
-    ) -> tuple[str, int]:
+    ) -> tuple[Checkpoint, int]:
         """Return the result of :func:`receive_seed`."""
 
-        def receive(link: FrameSocket) -> tuple[str, int]:
+        def receive(link: FrameSocket) -> tuple[Checkpoint, int]:
             link.socket.settimeout(_SEED_TIMEOUT_S)
             link.socket.connect(("127.0.0.1", source.link_port))
             link.socket.sendall(self._encode_header(source, request))

@@ -1,12 +1,15 @@
-"""Global databases with several secondaries, and with one list of peers for all regions."""
+"""Global databases with several secondaries, with one list of peers for all regions, and with rare faults."""
 
 from __future__ import annotations
 
+import signal
 from contextlib import closing
 from pathlib import Path
 
+import pymysql
 import pytest
 
+from aurora_mysql.encryption.local_key import create_key_file
 from tests.support.cluster import wait_for
 from tests.support.machines.fleet import Fleet
 from tests.support.machines.network import address
@@ -63,13 +66,13 @@ def test_a_secondary_that_is_ahead_of_the_promoted_one_keeps_its_commits_and_fol
 
 
 def test_regions_with_one_list_of_peers_restart_and_upgrade_in_turn(tmp_path: Path) -> None:
-    east, west = (1, 2, 3), (4, 5)
+    east, west = (1, 2, 3), (4, 5, 6)
     with closing(PeerFleet(tmp_path, peers=[*map(address, east + west)])) as fleet:
         fleet.begin(*east)
         for number in west:
             fleet[number].begin("--region", "west")
         fleet.wait_ready(*east, *west)
-        assert {one["name"] for one in fleet.wait_healthy(4, 90)["machines"]["list"]} == {"machine-4", "machine-5"}
+        assert len(fleet.wait_healthy(4, 90)["machines"]["list"]) == 3
         with UpgradeLoad(lambda endpoint: fleet.connect(3, endpoint, read_timeout=90)) as load:
             for number in (*west, *east):
                 load.wait_for_commits()
@@ -87,3 +90,42 @@ def test_regions_with_one_list_of_peers_restart_and_upgrade_in_turn(tmp_path: Pa
             load.check_rows(session)
         assert sum(fleet[number].logs().count("seeding this region") for number in east) == 0
         fleet.assert_clean_logs()
+
+
+def test_a_deposed_writer_without_a_supervisor_is_fenced(tmp_path: Path) -> None:
+    with closing(Fleet(tmp_path, PeerFleet.COMMON_CONFIG)) as fleet:
+        fleet.start()
+        create_table(fleet)
+        fleet.join(4, arguments=("--region", "west"))
+        wait_following(fleet[1], fleet[4])
+        fleet.network.cut([1, 2, 3], [4])
+        fleet[4].run("region", "promote")
+        with fleet.connect(1) as session:
+            fleet[1].signal(signal.SIGSTOP, "supervisor")
+            fleet.network.heal()
+            with pytest.raises(pymysql.OperationalError):
+                wait_for(lambda: session.query("UPDATE d.t SET i = i + 1") < 0, 60, "the writer to stop", every_s=0.1)
+        fleet[1].signal(signal.SIGCONT, "supervisor")
+        wait_following(fleet[4], fleet[2])
+        wait_for_rows(fleet, 1)
+
+
+def test_a_recovered_primary_leaves_its_global_database(tmp_path: Path) -> None:
+    create_key_file(key := tmp_path / "west.key")
+    with closing(Fleet(tmp_path, PeerFleet.COMMON_CONFIG)) as fleet:
+        fleet.start()
+        create_table(fleet)
+        refused = fleet[4].cli("start", "--join", fleet.token, "--region", "west", "--key", f"local:{key}")
+        assert "can't have an encrypted secondary" in refused.stderr
+        fleet.join(4, arguments=("--region", "west"))
+        wait_following(fleet[1], fleet[4])
+        ((old_id,),) = fleet.query(1, "SELECT @@server_uuid")
+        for number in (1, 2, 3):
+            fleet[number].kill()
+        assert "to be rebuilt: region west" in fleet[1].run("machine", "recover", "--accept-data-loss")
+        fleet[1].begin()
+        fleet.eventually(1, "INSERT INTO d.t VALUES (2)")
+        assert fleet.query(1, "SELECT @@server_uuid") != [(old_id,)]
+        assert (check_writer(fleet, 1), check_writer(fleet, 1, f"?cluster_id={old_id}")) == (True, False)
+        assert fleet.query(4, ROWS, "reader") == [(1,)]
+        wait_for(lambda: "the primary region main is unreachable" in fleet[4].run("status"), 20, "the health")

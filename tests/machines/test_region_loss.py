@@ -31,6 +31,7 @@ upload_interval_s = 0.2
 """
 ROWS = "SELECT v FROM d.t ORDER BY id"
 NOW = "SELECT DATE_FORMAT(UTC_TIMESTAMP(6), '%Y-%m-%dT%H:%i:%s.%fZ')"
+POSITION = NOW.replace("SELECT", "SELECT @@gtid_executed,")
 
 
 @pytest.fixture(scope="module")
@@ -112,13 +113,25 @@ def test_the_secondary_serves_backs_up_and_restores_without_the_first_region(fle
     ((chosen,),), earlier = fleet.query(EAST, NOW), read_rows(fleet, EAST)
     insert(fleet, EAST, "after the chosen time")
     rows, events = wait_for_rows(fleet, EAST, WEST), read_binary_log(fleet, EAST)
+    fleet.cut()
+    for _ in range(3):
+        fleet.query(EAST, "FLUSH BINARY LOGS")
+        insert(fleet, EAST, "lost")
+    lost_file, ((lost_gtids, lost_time),) = read_binary_log(fleet, EAST)[-1][0], fleet.query(EAST, POSITION)
+    refused = fleet[WEST].cli("restore", "--to", lost_time, "--target-dir", str(fleet.directory / "refused"))
+    assert "has the primary's commits only up to" in refused.stderr
+    assert fleet[WEST].ask("volume")["archive"]["complete_until"] < lost_time
     fleet.empty(EAST)
     (fleet.directory / "east.key").unlink()
     assert delete_objects(fleet.network, "east/") > 0
     fleet[WEST].run("region", "promote")
+    fleet.network.heal()
     insert(fleet, WEST, "in the west")
     assert read_rows(fleet, WEST) == [*rows, "in the west"]
     wait_for(lambda: read_binary_log(fleet, WEST)[0] != events[0], 20, "a new binary log")
+    # A consumer of the lost commits lacks purged GTIDs, and its file doesn't exist.
+    assert fleet.query(WEST, f"SELECT GTID_SUBSET(@@gtid_purged, '{lost_gtids}')") == [(0,)]
+    assert read_binary_log(fleet, WEST)[0][0] > lost_file
     ((now,),) = fleet.query(WEST, NOW)
     wait_for(lambda: (fleet[WEST].ask("volume")["archive"]["complete_until"] or "") >= now, 30, "the upload")
     fleet[WEST].run("backup", "verify")

@@ -93,6 +93,8 @@ def _describe_failover(outcome: FailoverOutcome) -> list[str]:
     if not outcome["time_us"]:
         return [f"region {region} resumes at LSN {lsn} as an independent cluster, with a new id"]
     missed = f", at least {outcome['missed']} records" if outcome["missed"] else ""
+    if outcome["level_us"] < outcome["time_us"]:
+        missed = " in the last primary; this region keeps its own later commits, which that one never had"
     return [
         f"region {region} resumes at LSN {lsn}, committed {format_instant(outcome['time_us'])}",
         f"lost: whatever was committed after {format_instant(outcome['level_us'])}{missed}",

@@ -28,6 +28,7 @@ class ElectionView:
         writer_silence_s: for each reachable storage service, the time since a writer last contacted it.
         claim: the newest leader term, known for `claim_age_s`.
         silence_s: this machine's `[failover] machine_timeout_s`.
+        is_deposed: the last known writer accepts commits, although another region has become the primary.
     """
 
     own: str
@@ -37,6 +38,7 @@ class ElectionView:
     claim: LeaderTerm
     claim_age_s: float
     silence_s: float = DEFAULT_MACHINE_TIMEOUT_S
+    is_deposed: bool = False
 
     def is_lost(self, machine: str) -> bool:
         """Return True if neither the machine's supervisor nor its storage service responds."""
@@ -53,12 +55,14 @@ def is_vacant(view: ElectionView) -> bool:
     """Return True if there is no writer and this machine can reach a quorum to elect one.
 
     While the writer's supervisor is reachable, only it may replace the writer, because only it can distinguish a busy
-    process from a hung one. Otherwise the storage services decide: a writer that still contacts them is alive.
+    process from a hung one. Otherwise the storage services decide: a writer that still contacts them is alive. A
+    deposed one must be fenced all the same.
     """
     holder = view.reports.get(view.claim.machine)
     if holder is not None and holder.claim >= view.claim:
         return not holder.holds and view.roster.is_majority(view.writer_silence_s)
-    quiet = [machine for machine, unheard_s in view.writer_silence_s.items() if unheard_s >= view.silence_s]
+    silence_s = 0 if view.is_deposed else view.silence_s
+    quiet = [machine for machine, unheard_s in view.writer_silence_s.items() if unheard_s >= silence_s]
     return view.claim_age_s >= view.silence_s and view.roster.is_majority(quiet)
 
 

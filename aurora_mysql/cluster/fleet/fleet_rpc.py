@@ -36,6 +36,7 @@ class JoinRequest(TypedDict):
         chunk_store: the settings of `[chunk_store]` that must be the cluster's, if it has a url.
         position: only from a peer: its index in `[machines] peers`.
         is_first: all peers of its region are empty, so it replaces any earlier region of that name.
+        is_encrypted: its configuration asks for encryption.
     """
 
     secret: str
@@ -51,6 +52,7 @@ class JoinRequest(TypedDict):
     chunk_store: NotRequired[dict[str, str | bool]]
     position: NotRequired[int]
     is_first: NotRequired[bool]
+    is_encrypted: NotRequired[bool]
 
 
 class RegionFounding(TypedDict):

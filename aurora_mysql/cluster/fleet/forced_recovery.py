@@ -4,6 +4,7 @@ The lost machines have a write quorum among themselves, and nothing done here ca
 them from becoming a second writer of this cluster:
 
 - The recovered cluster has a new cluster id, so their copies, their terms in etcd and their health checks don't match.
+  A primary region also leaves its global database, whose id the health checks and the binary log would keep.
 - Its roster is of a later generation and omits them, so they stop permanently when they reach this machine.
 
 The new volume is built beside the old one. A journal file commits the switch; :func:`finish_recovery` is idempotent.
@@ -29,6 +30,7 @@ from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import AuroraError, ConfigError
 from aurora_mysql.network.addresses import resolve_async
 from aurora_mysql.network.node_directory import NodeDirectory
+from aurora_mysql.network.region_map import RegionMap
 from aurora_mysql.network.roster import ZONES, Machine, Roster
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.storage.checkpoints.location import ChunkLocation
@@ -53,7 +55,10 @@ class NotNeededError(ConfigError):
 
 @dataclass(frozen=True, slots=True)
 class RecoveryPlan:
-    """The data that a recovery would keep and lose. `dropped` are the names of all other machines."""
+    """The data that a recovery would keep and lose. `dropped` are the names of all other machines.
+
+    `secondaries` are the regions that follow this one.
+    """
 
     salvage: Salvage
     state: SalvagedState
@@ -61,6 +66,7 @@ class RecoveryPlan:
     kept_snapshots: list[Checkpoint]
     lost_snapshots: list[str]
     object_store: str
+    secondaries: list[str]
 
     def describe(self, *, is_managed: bool) -> list[str]:
         """Return the lines that the operator reads before confirming. `is_managed` marks a cluster of the API."""
@@ -84,6 +90,11 @@ class RecoveryPlan:
             lines.append(
                 f"checkpoints move from {self.object_store} to this machine: remove [chunk_store] afterwards, or with"
                 " [machines] peers, set its url to a new path"
+            )
+        if self.secondaries:
+            lines.append(
+                f"no longer following, and to be rebuilt: region {', '.join(self.secondaries)}. It may have more"
+                " commits, which `aurora-mysql region promote` there would keep instead of this recovery"
             )
         lines.append(f"removed from the cluster, which gets a new id: {', '.join(self.dropped)}")
         return lines
@@ -131,7 +142,15 @@ def plan_recovery(directory: DataDir, root: RootKey | None) -> RecoveryPlan:
     snapshots = salvage.snapshots()
     kept = [snapshot for snapshot in snapshots if salvage.is_intact(snapshot)]
     lost = [snapshot.name for snapshot in snapshots if snapshot not in kept]
-    return RecoveryPlan(salvage, salvage.newest_state(), [one.name for one in others], kept, lost, state.medium.url)
+    regions, dropped = _find_own_database(node_dir), [one.name for one in others]
+    secondaries = [] if regions is None else [one.name for one in regions.others]
+    return RecoveryPlan(salvage, salvage.newest_state(), dropped, kept, lost, state.medium.url, secondaries)
+
+
+def _find_own_database(node_dir: NodeDirectory) -> RegionMap | None:
+    """Return the map of the global database whose primary this region is."""
+    regions = node_dir.regions
+    return regions if regions is not None and regions.is_member and regions.term.region == regions.own else None
 
 
 def recover(directory: DataDir, plan: RecoveryPlan, root: RootKey | None) -> None:
@@ -195,6 +214,8 @@ def finish_recovery(directory: DataDir) -> None:
     staged_volume.clear_instances(directory, state)
     staged_volume.finish(directory)
     (node_dir.directory / "claim.json").unlink(missing_ok=True)
+    if _find_own_database(node_dir) is not None:  # a recovered secondary just follows again
+        node_dir.remove_regions()
     node_dir.save(node_dir.name, Roster.from_json(journal["roster"]))
     record_earlier_backups(directory, state.medium.url)
     directory.save(dataclasses.replace(state, cluster_id=journal["cluster_id"], medium=ChunkBackend()))

@@ -222,6 +222,7 @@ def build_request(config: ClusterConfig, own: NodeOptions, key: str) -> JoinRequ
         "name": own.name,
         "zone": own.zone,
         "region": own.region,
+        "is_encrypted": config.encrypted,
         "chunk_store": config.medium.describe_location() if config.medium.url else {},
     }
 

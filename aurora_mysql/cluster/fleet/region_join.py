@@ -25,6 +25,7 @@ from aurora_mysql.cluster.state.data_dir import ClusterState, DataDir
 from aurora_mysql.cluster.state.guards import parse_guards, read_guards, write_guards
 from aurora_mysql.cluster.state.key_files import KEY_FILES, reencrypt_key_file
 from aurora_mysql.encryption.root_key import RootKey
+from aurora_mysql.errors import ConfigError
 from aurora_mysql.network import certificates
 from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.network.region_map import Region, RegionMap
@@ -45,6 +46,8 @@ def enroll_region(
 ) -> tuple[RegionMap, JoinResponse]:
     """Return the map with a new region of one machine, and that machine's answer. This blocks. Raises ConfigError."""
     check_release(request, state)
+    if root is None and request.get("is_encrypted"):  # after a switchover, this region would store its commits
+        raise ConfigError("an unencrypted cluster can't have an encrypted secondary: remove [encryption] there")
     node_dir, region, address = NodeDirectory(directory.root), request["region"], request["address"]
     position = request.get("position")
     default_name, zone = (choose_free_name(_list_names(regions)), ZONES[0])

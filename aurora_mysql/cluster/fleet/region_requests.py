@@ -115,7 +115,9 @@ class RegionRequests:
             return await self._detach(regions, leader)
         outcome = await control.call(InstanceRpc.take_primary_role(), timeout_s=_FAILOVER_TIMEOUT_S)
         last = None if link is None or link.contact.report is None else link.contact.report["leader"]
-        return {**outcome, "missed": 0 if last is None else max(last["lsn"] - outcome["lsn"], 0)}
+        if last is None or outcome["level_us"] < outcome["time_us"]:  # the LSNs of two branches can't be compared
+            return outcome
+        return {**outcome, "missed": max(last["lsn"] - outcome["lsn"], 0)}
 
     async def _detach(self, regions: RegionMap, leader: InstanceHandle) -> FailoverOutcome:
         """Make a removed region a database of its own, with a new id."""

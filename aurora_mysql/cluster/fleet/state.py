@@ -249,7 +249,10 @@ class FleetState:
         unheard_s = {name: link.writer_idle_s for name, link in links.items() if link.is_reachable}
         reports[self.node_dir.name] = self.report()
         claim_age_s = time.monotonic() - self._claimed_s
-        return ElectionView(self.node_dir.name, roster, reports, unheard_s, self.claim, claim_age_s, self._silence_s)
+        own, regions, writer = self.node_dir.name, self.node_dir.regions, self.writer
+        is_secondary = regions is not None and (not regions.is_member or regions.term.region != regions.own)
+        is_deposed = is_secondary and writer is not None and not writer.is_following
+        return ElectionView(own, roster, reports, unheard_s, self.claim, claim_age_s, self._silence_s, is_deposed)
 
     def _on_peer_regions(self, regions: RegionMap) -> None:
         if not self.is_splitting and region_split.try_begin(self.node_dir, regions):

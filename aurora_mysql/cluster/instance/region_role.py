@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import random
 import time
 from collections.abc import Callable, Sequence
 from typing import Literal
@@ -41,6 +42,17 @@ _CLOCK_INTERVAL_S = 10.0
 #: A connection that is restored sooner, as after every large commit, is not reported as a problem.
 _GRACE_S = 3.0
 _POLL_S = 0.005
+_MAX_TERM_GAP_US, _JITTER_US = 60_000_000, 100_000
+
+
+def choose_term_time_us(now_us: int, last_commit_us: int, complete_us: int) -> int:
+    """Return the commit time of a term's record, given the time up to which the log is complete by the old clock.
+
+    Expiry takes it for a time of the old primary's clock, so a fast clock here must not set it. Regions compare commits
+    by LSN and time, so a limited time has a random part.
+    """
+    earliest_us = last_commit_us + 1 + random.randrange(_JITTER_US)
+    return max(earliest_us, min(now_us, complete_us + _MAX_TERM_GAP_US + random.randrange(_JITTER_US)))
 
 
 class RegionRole:
@@ -66,6 +78,8 @@ class RegionRole:
         #: The bytes received so far while a seed is under way, and otherwise None.
         self._seeded_bytes: int | None = None
         self._rows: list[InstanceRow] = []
+        #: The clock record says that the volume is complete up to this time.
+        self._recorded_us = 0
 
     @property
     def _regions(self) -> RegionMap:
@@ -106,6 +120,13 @@ class RegionRole:
 
     def find_needed_lsn(self) -> Lsn | None:
         return None if self._server is None else self._server.find_needed_lsn()
+
+    def find_complete_us(self) -> int:
+        """Return the time up to which restores find every commit in the volume. Any thread may call this."""
+        instance = self._instance
+        if instance.is_writer:
+            return time.time_ns() // 1000
+        return max(self._recorded_us, instance.engine.last_commit_time_us)
 
     def report(self) -> LeaderReport:
         """Describe the region. The heartbeat's thread calls this too."""
@@ -177,9 +198,8 @@ class RegionRole:
         logged = tuple(self._regions.build_next_term(self._instance.engine.catalog.primary_term, region, now_us))
         delta = CatalogDelta(primary_term=logged, failover_lsn=appender.last_lsn + 1 if is_failover else 0)
         change = SchemaChange(delta, (), CatalogDelta())
-        await appender.append(
-            [encode_commit(Commit(commit_time_us=max(now_us, appender.last_time_us + 1), schema=change))]
-        )
+        time_us = choose_term_time_us(now_us, appender.last_time_us, appender.complete_us if is_failover else now_us)
+        await appender.append([encode_commit(Commit(commit_time_us=time_us, schema=change))])
         await appender.settle()
         term = self._regions.read_term(logged)
         log.warning(
@@ -221,7 +241,10 @@ class RegionRole:
 
     async def _fail_over(self, appender: LogAppender, request: asyncio.Future[FailoverOutcome]) -> None:
         lsn, time_us, level_us = appender.last_lsn, appender.last_time_us, appender.complete_us
-        term = await self._append_term(appender, self._regions.own, is_failover=True)
+        level_us, regions = max(level_us, time_us), self._regions
+        if regions.read_term(self._instance.engine.catalog.primary_term) < regions.term:
+            level_us = min(level_us, regions.term.time_us)  # this log has none of the last primary's commits
+        term = await self._append_term(appender, regions.own, is_failover=True)
         self._failover = None
         request.set_result(
             {
@@ -229,7 +252,7 @@ class RegionRole:
                 "generation": term.generation,
                 "lsn": lsn,
                 "time_us": time_us,
-                "level_us": max(level_us, time_us),
+                "level_us": level_us,
                 "missed": 0,
             }
         )
@@ -288,6 +311,8 @@ class RegionRole:
             clock.cancel()
 
     async def _stream_from(self, source: Source, upstream: Upstream, appender: LogAppender) -> Answer:
+        if not self._volume.has_free_space:
+            raise StorageError("this region's disk is full")
         complete_us = appender.complete_us
         try:
             return await upstream.follow(source, self._build_request("redo", appender))
@@ -306,10 +331,11 @@ class RegionRole:
             while not upstream.is_streaming:
                 await asyncio.sleep(_RETRY_S)
             try:
-                if exported := (await upstream.fetch_clock(source, self._build_request("clock", appender))).get(
-                    "clock"
-                ):
-                    await asyncio.to_thread(self._instance.checkpoints.clock.mirror, exported)
+                answer = await upstream.fetch_clock(source, self._build_request("clock", appender))
+                if exported := answer.get("clock"):
+                    complete_us = max(appender.complete_us, 1)
+                    await asyncio.to_thread(self._instance.checkpoints.clock.mirror, exported, complete_us)
+                    self._recorded_us = complete_us
             except (AuroraError, OSError, EOFError) as error:  # nothing expires meanwhile
                 log.info("the primary's clock record was not copied: %s", error)
             await asyncio.sleep(_CLOCK_INTERVAL_S)
@@ -334,8 +360,8 @@ class RegionRole:
             await asyncio.to_thread(drop_seeds, store)
             request = self._build_request("seed", appender)
             request["run_secret"] = store.chunks.codec.run_secret.hex()
-            name, time_us = await upstream.fetch_seed(source, request, store, count)
-            record = SeedRecord(name, time_us, self._volume.history.base_epoch, appender.last_lsn)
+            seed, time_us = await upstream.fetch_seed(source, request, store, count)
+            record = SeedRecord(seed.name, seed.lsn, time_us, self._volume.history.base_epoch, appender.last_lsn)
             await asyncio.to_thread(record_switch, store, record)
         except BaseException:
             self._seeded_bytes = None

@@ -134,6 +134,7 @@ class WriterTerm:
             ),
             upload_settings=lambda: uploader.upload(location.bucket),
             check_settings=lambda: uploader.check(location.bucket),
+            find_complete_us=self.region.find_complete_us,
         )
         self._proof = ProofState()
         self.chunk_scrubber = ChunkScrubber(

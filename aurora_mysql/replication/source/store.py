@@ -23,6 +23,8 @@ _CACHE_BYTES, _CACHE_CHUNKS = 16 << 20, 4096
 #: A read returns the chunks of this many bytes of the log.
 _READ_BYTES = 4 << 20
 _DELETED_PER_COMMIT = 5000
+#: A failover between regions skips this many numbers for each generation.
+_FAILOVER_GTIDS, _FAILOVER_FILES = 10**10, 1000
 
 
 class LogStore:
@@ -138,6 +140,10 @@ async def create_log(engine: Engine, cluster_id: str) -> None:
     # A skipped GTID counts as purged, so the replicas of an earlier log get an error instead of missing changes.
     next_gtid = engine.auto_increment.peek(table) + (earlier is not None)
     file_number = 0 if earlier is None else earlier.progress.file_number
+    if engine.catalog.failover_lsn > (0 if earlier is None else earlier.progress.lsn):
+        # The old primary may have used any number of GTIDs and files for the commits that the failover has lost.
+        generation = int(engine.catalog.primary_term[1])
+        next_gtid, file_number = next_gtid + generation * _FAILOVER_GTIDS, file_number + generation * _FAILOVER_FILES
     lsn = await engine.commit_log.commit(Commit(counters={table.id: next_gtid}))
     tags = read_tag_numbers(engine.auto_increment.counters.get)
     progress = layout.omit_defaults(Progress(cluster_id, lsn, next_gtid, file_number, 0, tags))

@@ -26,11 +26,15 @@ _BUCKET_CHECK_S = 3600.0
 
 @dataclass(frozen=True, slots=True)
 class RecordedClock:
-    """The content of the record. Of several replicas, the one with the highest `version` is valid."""
+    """The content of the record. Of several replicas, the one with the highest `version` is valid.
+
+    `complete_us` is set only in a secondary region, whose volume has every commit up to that time.
+    """
 
     version: int
     machine: str
     history: ClockHistory
+    complete_us: int = 0
 
 
 class ClockRecord:
@@ -101,9 +105,9 @@ class ClockRecord:
         """Return the history up to now for another region's :meth:`mirror`, or "" if it is unknown."""
         return "" if (history := self.read_history()) is None else json.dumps(asdict(history))
 
-    def mirror(self, exported: str) -> None:
+    def mirror(self, exported: str, complete_us: int) -> None:
         """Store the history of the region whose commits this one copies. Raises like :meth:`write`."""
-        self.write(RecordedClock(self.read_version() + 1, "", _parse_history(json.loads(exported))))
+        self.write(RecordedClock(self.read_version() + 1, "", _parse_history(json.loads(exported)), complete_us))
 
     def upload(self) -> None:
         """Copy the jumps that this process has recorded to the bucket. Raises OSError or StorageError."""
@@ -147,7 +151,8 @@ class ClockRecord:
         values = json.loads(document["body"])
         history = _parse_history(values["history"])
         is_own = document["cluster_id"] == self._cluster_id
-        return RecordedClock(values["version"], values["machine"], history) if is_own else None
+        recorded = RecordedClock(values["version"], values["machine"], history, values.get("complete_us", 0))
+        return recorded if is_own else None
 
 
 def _parse_history(values: dict[str, Any]) -> ClockHistory:

@@ -62,10 +62,12 @@ def test_maps_converge_in_any_order():
     ]
 
 
-def test_a_region_that_was_promoted_during_its_removal_stays():
+def test_a_region_that_was_promoted_during_its_removal_stops_writing_and_replaces_no_primary():
     removed, logged = MAP.with_region(replace(WEST, is_removed=True)), ("id", 2, 5, "west")
-    assert list_writers(removed, logged) == []
-    assert list_writers(replace(removed, term=PrimaryTerm(2, 5, "west")), logged) == ["west"]
+    promoted = replace(MAP, term=PrimaryTerm(2, 5, "west"))
+    for one, other in ((removed, promoted), (promoted, removed)):
+        merged = one.merge(other, is_same_region=False)
+        assert (list_writers(merged, logged), list_writers(merged, ())) == ([], ["east"])
 
 
 def test_only_the_own_region_can_report_its_independence():

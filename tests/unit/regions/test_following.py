@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from aurora_mysql.cluster.instance.region_role import choose_term_time_us
 from aurora_mysql.errors import StorageError
 from aurora_mysql.redo.large_body import MEMORY_BYTES
 from aurora_mysql.regions.appender import CommitCollector
@@ -27,6 +28,14 @@ def test_records_become_whole_commits_and_a_gap_is_refused(tmp_path):
     assert type(large) is SpilledRecords and list(large) == [part, part, b"d"]
     with pytest.raises(StorageError, match="record 11 instead of 10"):
         collector.feed([(11, 2, True, b"e")])
+
+
+def test_a_wrong_clock_does_not_set_the_time_of_a_failover():
+    last_us, complete_us, day_us = 10**15, 10**15 + 5_000_000, 86_400_000_000
+    assert choose_term_time_us(complete_us + 9, last_us, complete_us) == complete_us + 9
+    for now_us in (last_us - day_us, last_us + day_us):
+        times_us = {choose_term_time_us(now_us, last_us, complete_us) for _ in range(20)}
+        assert len(times_us) > 10 and last_us < min(times_us) and max(times_us) < complete_us + 61_000_000
 
 
 def test_only_progress_renews_a_hold():

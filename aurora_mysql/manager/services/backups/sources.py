@@ -11,7 +11,7 @@ from collections.abc import Callable
 from concurrent.futures import CancelledError, ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
 
-from aurora_mysql.backup.placement import UnplacedTimeError
+from aurora_mysql.backup.placement import NotReplicatedError, UnplacedTimeError
 from aurora_mysql.backup.times import Position, format_instant
 from aurora_mysql.cluster.process.rpc import ControlError, NoResponseError
 from aurora_mysql.cluster.process.status_document import VolumeDocument
@@ -151,6 +151,8 @@ def _describe_refusal(cluster: SourceCluster, time_us: int, from_us: int) -> str
     history = cluster.open_history()
     try:
         history.place(time_us)
+    except NotReplicatedError as error:
+        return f"{error}."
     except UnplacedTimeError as error:
         times = " or ".join(map(format_instant, history.find_nearest(time_us, from_us)))
         advice = f"Choose another time, such as {times}" if times else "Restore the latest restorable time"
