@@ -94,15 +94,14 @@ def test_another_machine_sees_a_cluster_that_loses_its_key_and_is_stopped(tmp_pa
 
     def wait_for_health(state, problem=""):
         def find():
-            status = read_status(pair, 2)
+            status = read_status(machines, 2)
             return status["health"]["state"] == state and problem in str(status["health"]["problems"]) and status
 
         return wait_for(find, 150, f"the health {state}", every_s=1)
 
-    with closing(Fleet(tmp_path, config)) as pair:
-        pair.bootstrap()
-        pair.join(2)
-        api = Api(pair)
+    with closing(Fleet(tmp_path, config)) as machines:
+        machines.start()
+        api = Api(machines)
         options = {"MasterUsername": MASTER_USER, "MasterUserPassword": MASTER_PASSWORD, "KmsKeyId": f"local:{key}"}
         api.retry(1, "rds", "create_db_cluster", **shop, Engine="aurora-mysql", StorageEncrypted=True, **options)
         instance = {"DBInstanceIdentifier": "shop-1", "DBInstanceClass": "db.t3.medium", "Engine": "aurora-mysql"}
@@ -110,18 +109,18 @@ def test_another_machine_sees_a_cluster_that_loses_its_key_and_is_stopped(tmp_pa
         api.wait_for_instances(1, ["available"])
         status = wait_for_health("ok")
         assert [status["clusters"][1][name] for name in ("name", "writer")] == [SHOP, "shop-1"]
-        assert read_status(pair, 2, "--cluster", SHOP)["health"] == {"state": "ok", "problems": []}
+        assert read_status(machines, 2, "--cluster", SHOP)["health"] == {"state": "ok", "problems": []}
 
         key.rename(tmp_path / "moved.key")
         wait_for_health("degraded", "cluster shop is unavailable (the encryption key is unavailable")
-        assert "not in the quorum of shop" in pair[1].run("machine", "list")
+        assert "not in the quorum of shop" in machines[1].run("machine", "list")
         (tmp_path / "moved.key").rename(key)
         wait_for_health("ok")
 
         api.retry(1, "rds", "stop_db_cluster", **shop)
-        wait_for(lambda: read_status(pair, 2)["clusters"][1]["state"] == "stopped", 150, "the stop", every_s=1)
+        wait_for(lambda: read_status(machines, 2)["clusters"][1]["state"] == "stopped", 150, "the stop", every_s=1)
         wait_for_health("ok")
-        done = pair[1].cli("verify")
+        done = machines[1].cli("verify")
         assert done.returncode == 0 and "cluster shop: skipped" in done.stderr
 
 

@@ -104,7 +104,7 @@ EXAMPLES = {
         "machine revoke --all",
         "machine recover",
     ),
-    "region": ("region list", "region switch west", "region promote"),
+    "region": ("region list", "region switch west", "region promote", "region remove west"),
     "sample": ("sample", "sample cluster.toml > my-cluster.toml"),
     "completion": ("completion bash > ~/.local/share/bash-completion/completions/aurora-mysql",),
     "help": ("help snapshot restore",),
