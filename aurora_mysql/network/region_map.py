@@ -191,8 +191,11 @@ class RegionMap:
         for region in other.regions:
             merged = merged.with_region(region)
         # A region that was promoted before it learned of its removal must not replace the primary.
-        term = max(self.term, other.term, key=lambda one: (merged.find(one.region) is not None, one))
-        return replace(merged, term=term)
+        return replace(merged, term=max((merged._has_primary_of(one), one.term) for one in (self, other))[1])
+
+    def _has_primary_of(self, other: RegionMap) -> bool:
+        own, others = self.find(other.term.region), other.find(other.term.region)
+        return own is not None and others is not None and own.incarnation == others.incarnation
 
     def with_region(self, new: Region) -> RegionMap:
         """Return this map with `new`, unless it has a newer entry of that name."""

@@ -21,4 +21,5 @@ def test_nothing_durable_is_lost_and_the_regions_agree_again(tmp_path: Path, see
         drill.prepare()
         fleet.start_region("west")
         drill.run()
-        fleet.assert_clean_logs()
+        # An instance that starts while a seed replaces the log finds neither log complete, and starts again.
+        fleet.assert_clean_logs("no checkpoint reaches it", "this instance's file is kept")

@@ -218,6 +218,11 @@ class RegionRole:
         appender = self._appender = LogAppender(self._volume, self._stream.sender, engine.last_commit_time_us)
         directory = instance.directory.instance(instance.spec.id)
         upstream = self._upstream = Upstream(instance.directory.token(), self._volume, appender, directory)
+        if appender.last_lsn:
+            try:
+                await asyncio.to_thread(instance.checkpoints.clock.mark_end, appender.last_lsn, appender.last_time_us)
+            except StorageError as error:  # the copy of the primary's record does the same
+                log.warning("the clock record does not show that this region is a secondary: %s", error)
         while True:
             source = self._find_source()
             copying = asyncio.create_task(self._copy(source, upstream, appender), name="follow-region")
@@ -272,6 +277,8 @@ class RegionRole:
             return "it was removed"
         if primary == regions.own:
             return "its log lacks the record that has made it the primary: run `aurora-mysql region promote` there"
+        if regions.find(primary) is None:
+            return f"it has followed region {primary}, which was removed, so it must be rebuilt"
         known = () if news is None else news.status["list"]
         if news is None or not (leader := next((one["leader"] for one in known if one["name"] == primary), "")):
             return f"region {primary} has no reachable writer"

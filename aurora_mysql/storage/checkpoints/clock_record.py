@@ -7,7 +7,7 @@ import logging
 import math
 import time
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from typing import Any
 from zlib import crc32
 
@@ -16,6 +16,7 @@ from aurora_mysql.storage.checkpoints.location import ChunkLocation
 from aurora_mysql.storage.chunks.blob_store import BlobStore, log_level_for, write_quorum
 from aurora_mysql.util.clock_periods import ClockHistory, Period, Span, read_clock
 from aurora_mysql.util.formats import Format, Formats
+from aurora_mysql.util.lsn import Lsn
 
 log = logging.getLogger(__name__)
 
@@ -108,6 +109,12 @@ class ClockRecord:
     def mirror(self, exported: str, complete_us: int) -> None:
         """Store the history of the region whose commits this one copies. Raises like :meth:`write`."""
         self.write(RecordedClock(self.read_version() + 1, "", _parse_history(json.loads(exported)), complete_us))
+
+    def mark_end(self, lsn: Lsn, time_us: int) -> None:
+        """Record that a former primary lacks the commits after its last one. Raises StorageError."""
+        recorded = self.read() or RecordedClock(0, "", ClockHistory.begin(read_clock(), lsn, time_us))
+        if not recorded.complete_us:
+            self.write(replace(recorded, version=recorded.version + 1, complete_us=max(time_us, 1)))
 
     def upload(self) -> None:
         """Copy the jumps that this process has recorded to the bucket. Raises OSError or StorageError."""

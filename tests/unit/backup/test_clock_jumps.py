@@ -17,7 +17,7 @@ import pytest
 from aurora_mysql.backup.clock_watcher import ClockWatcher
 from aurora_mysql.backup.continuous import ContinuousBackup
 from aurora_mysql.backup.history import BackupHistory, find_in_bucket
-from aurora_mysql.backup.placement import NotRetainedError, TargetError, UnplacedTimeError
+from aurora_mysql.backup.placement import NotReplicatedError, NotRetainedError, TargetError, UnplacedTimeError
 from aurora_mysql.backup.times import Position, parse_target
 from aurora_mysql.errors import StorageError
 from aurora_mysql.redo.header import FORMAT
@@ -216,6 +216,19 @@ def test_a_relative_time_is_not_counted_across_a_jump(start):
         with pytest.raises(UnplacedTimeError, match=rf"LSN {lsn} \(by the present clock"):
             world.restore(parse_target("-10m", world.shown_us))
         world.check_clock()
+
+
+def test_a_secondary_region_refuses_the_times_that_it_may_lack(start):
+    world = start()
+    moments = world.work(60)
+    world.commit()
+    world.store.clock.mark_end(world.visible_lsn, world.last_commit_time_us)
+    world.real_us += 60 * 10**6
+    with pytest.raises(NotReplicatedError):
+        world.restore(later_us := world.real_us - 10**6)
+    world.assert_restores(moments)
+    world.store.clock.mirror(world.store.clock.export(), later_us)
+    assert world.restore(later_us) == world.visible_lsn
 
 
 def test_the_time_for_which_a_machine_was_off_can_be_restored(start):

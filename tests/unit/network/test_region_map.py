@@ -68,6 +68,8 @@ def test_a_region_that_was_promoted_during_its_removal_stops_writing_and_replace
     for one, other in ((removed, promoted), (promoted, removed)):
         merged = one.merge(other, is_same_region=False)
         assert (list_writers(merged, logged), list_writers(merged, ())) == ([], ["east"])
+    rebuilt = removed.with_region(make_region("west", 2))
+    assert list_writers(rebuilt.merge(promoted, is_same_region=False), ()) == ["east"]
 
 
 def test_only_the_own_region_can_report_its_independence():
