@@ -52,17 +52,17 @@ class HealthCheck:
     Attributes:
         probes: returns a new probe for each instance.
         ask_supervisor: returns whether the supervisor finds the machine ready, or None if it does not answer.
-        find_database_id: returns the id that all regions of a global database share, or None.
+        list_ids: returns the ids that a query may name, given `cluster_id`. They differ in a global database.
     """
 
     cluster_id: str
     probes: Callable[[], Iterable[Probe]]
     ask_supervisor: Callable[[], Awaitable[bool | None]]
-    find_database_id: Callable[[], str | None] = lambda: None
+    list_ids: Callable[[str], Iterable[str]] = lambda cluster_id: (cluster_id,)
 
     async def passes(self, query: HealthQuery) -> bool:
         """Return True as soon as one instance matches, so that a stalled instance can't delay the answer."""
-        if query.cluster_id not in (None, self.cluster_id) and query.cluster_id != self.find_database_id():
+        if query.cluster_id is not None and query.cluster_id not in self.list_ids(self.cluster_id):
             return False
         if query.path == "/live":
             return await self.ask_supervisor() is not None

@@ -145,6 +145,16 @@ class NodeDirectory:
         """Return the id that all regions of the global database share, or None without one."""
         return None if (regions := self.regions) is None else regions.database_id
 
+    def list_public_ids(self, cluster_id: str) -> tuple[str, ...]:
+        """Return the ids that health checks accept, first the one that `status` shows.
+
+        A region that has become independent doesn't answer to `cluster_id`, which may be its former global database's.
+        """
+        if (regions := self.regions) is None:
+            return (cluster_id,)
+        is_independent = regions.created_us and regions.first_region == regions.own
+        return (regions.database_id,) if is_independent else (cluster_id, regions.database_id)
+
     def save_regions(self, regions: RegionMap) -> None:
         write_durably(self.regions_path, json.dumps(regions.to_json(), indent=2).encode())
         with self._lock:

@@ -44,6 +44,8 @@ class CommitCollector:
         """Return the commits that `records` complete. Raises StorageError after a gap, or OSError."""
         commits: list[Parts] = []
         for lsn, _, ends_commit, payload in records:
+            if lsn < self._next_lsn:  # the stream begins with a whole frame
+                continue
             if lsn != self._next_lsn:
                 raise StorageError(f"the primary has sent record {lsn} instead of {self._next_lsn}")
             self._next_lsn += 1

@@ -14,7 +14,7 @@ from tests.support.cluster import wait_for
 from tests.support.machines.fleet import Fleet
 from tests.support.machines.network import address
 from tests.support.machines.peers import PeerFleet
-from tests.support.machines.regions import check_writer, describe_region, wait_following
+from tests.support.machines.regions import RegionFleet, check_writer, describe_region, wait_following
 from tests.support.upgrade_load import UpgradeLoad
 
 pytestmark = [pytest.mark.cluster, pytest.mark.fault, pytest.mark.exhaustive]
@@ -129,3 +129,21 @@ def test_a_recovered_primary_leaves_its_global_database(tmp_path: Path) -> None:
         assert (check_writer(fleet, 1), check_writer(fleet, 1, f"?cluster_id={old_id}")) == (True, False)
         assert fleet.query(4, ROWS, "reader") == [(1,)]
         wait_for(lambda: "the primary region main is unreachable" in fleet[4].run("status"), 20, "the health")
+
+
+def test_a_cluster_on_one_machine_gets_a_secondary_but_does_not_become_one(tmp_path: Path) -> None:
+    with closing(RegionFleet(tmp_path, 1)) as fleet:
+        for number, name in ((EAST, "east"), (WEST, "west")):
+            config = fleet[number].config
+            config.write_text(config.read_text().partition("[machines]")[0])
+            fleet[number].begin("--readers", "0")
+            fleet[number].wait_ready()
+            fleet.write_config(name, primary="" if name == "east" else "east")
+        create_table(fleet)
+        fleet.stop(EAST, WEST)
+        fleet.start_region("east")
+        assert "contains a cluster that is not a secondary" in fleet[WEST].cli("start").stderr
+        fleet.empty(WEST)
+        fleet.start_region("west")
+        wait_for_rows(fleet, 1)
+        fleet.assert_clean_logs()

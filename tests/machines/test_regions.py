@@ -149,7 +149,7 @@ def test_a_planned_switch_loses_nothing_and_moves_no_data(fleet: Fleet) -> None:
     ticks = "SELECT server FROM d.ticks ORDER BY id"
     before = fleet.query(EAST, COUNT)
     wait_for(lambda: fleet.query(EAST, ticks), 10, "the event")
-    assert "no machine in region south" in fleet[EAST].cli("region", "switch", "south").stderr
+    assert "there is no region south" in fleet[EAST].cli("region", "switch", "south").stderr
     with fleet.connect(EAST, "routing") as routed, routed.cursor() as cursor:
         cursor.execute("SET @kept = 7")
         assert "region west has the writer" in fleet[EAST].run("region", "switch", "west")
@@ -182,6 +182,12 @@ def test_promotion_after_a_crash_keeps_durable_commits_and_the_old_primary_follo
     assert (check_writer(fleet, EAST, check), check_writer(fleet, WEST, check)) == (True, False)
     fleet.query(EAST, "INSERT INTO d.t (v) VALUES ('goes on')")
     fleet.network.heal()
+
+    def is_following_under_load() -> bool:
+        fleet.query(EAST, "UPDATE d.t SET w = COALESCE(w, 0) + 1 WHERE id = 1")
+        return describe_region(fleet[EAST], "west")["state"] == "following"
+
+    wait_for(is_following_under_load, 60, "the old primary to follow", every_s=0.05)
     wait_following(fleet[EAST], fleet[WEST])
     last = "SELECT v FROM d.t ORDER BY id DESC LIMIT 2"
     assert fleet.eventually(WEST, last, "reader") == [("goes on",), ("durable in both",)]
@@ -200,17 +206,22 @@ def test_a_rotation_names_the_region_that_shares_the_old_key(fleet: Fleet, tmp_p
 
 def test_a_removed_region_stays_read_only_until_it_is_promoted(fleet: Fleet) -> None:
     assert "is the primary" in fleet[WEST].cli("region", "remove", "east").stderr
-    fleet[EAST].run("region", "remove", "west")
-    wait_for(lambda: "region west was removed" in fleet[WEST].run("status"), 20, "the west to learn of it")
-    assert fleet[EAST].run("status").startswith("health            ok\n")
+    fleet[EAST].run("region", "switch", "west")
+    wait_following(fleet[WEST], fleet[EAST])
+    fleet[WEST].run("region", "remove", "east")
+    wait_for(lambda: "region east was removed" in fleet[EAST].run("status"), 20, "the east to learn of it")
+    assert fleet[WEST].run("status").startswith("health            ok\n")
     with pytest.raises(pymysql.OperationalError):
-        fleet.query(WEST, "INSERT INTO d.t (v) VALUES ('refused')", "reader")
-    before = fleet.query(EAST, COUNT)
-    assert "as an independent cluster" in fleet[WEST].run("region", "promote")
-    uuid = "SELECT @@server_uuid"
-    wait_for(lambda: fleet.eventually(WEST, uuid) != fleet.query(EAST, uuid), 20, "the new id")
-    fleet.eventually(WEST, "INSERT INTO d.t (v) VALUES ('only here')")
-    assert fleet.query(EAST, COUNT) == before != fleet.query(WEST, COUNT)
-    fleet[WEST].signal(signal.SIGKILL, "machine-2-1")
-    assert fleet.eventually(WEST, COUNT) == [(before[0][0] + 1,)]
+        fleet.query(EAST, "INSERT INTO d.t (v) VALUES ('refused')", "reader")
+    before, uuid = fleet.query(WEST, COUNT), "SELECT @@server_uuid"
+    assert "as an independent cluster" in fleet[EAST].run("region", "promote")
+    wait_for(lambda: fleet.eventually(EAST, uuid) != fleet.query(WEST, uuid), 20, "the new id")
+    fleet.eventually(EAST, "INSERT INTO d.t (v) VALUES ('only here')")
+    assert fleet.query(WEST, COUNT) == before != fleet.query(EAST, COUNT)
+    for number in (EAST, WEST):  # the global database has the id with which the east began
+        ((own_id,),) = fleet.query(number, uuid)
+        assert [one for one in (EAST, WEST) if check_writer(fleet, one, f"?cluster_id={own_id}")] == [number]
+        assert own_id in fleet[number].run("status")
+    fleet[EAST].signal(signal.SIGKILL, fleet.query(EAST, "SELECT @@aurora_server_id")[0][0])
+    assert fleet.eventually(EAST, COUNT) == [(before[0][0] + 1,)]
     fleet.assert_clean_logs()

@@ -204,8 +204,10 @@ class PeerBootstrap:
         for address in parse_addresses(self._config.primary_peers):
             try:
                 state = (await client.fetch_states([address]))[address]
-                if isinstance(state, str) or state.get("region") in (None, own.region):
-                    raise ConfigError(state if isinstance(state, str) else "it is not a member of another region")
+                if isinstance(state, str) or "region" not in state:
+                    raise ConfigError(state if isinstance(state, str) else "it is not a member of a cluster")
+                if state["region"] == own.region:
+                    raise ConfigError(f"its region is named {own.region} too: choose another [machines] region")
                 self._admission = Admission(await client.join(address, request), key)
                 return ""
             except ConfigError as error:

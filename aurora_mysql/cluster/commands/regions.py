@@ -5,10 +5,12 @@ from __future__ import annotations
 import argparse
 import json
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 
 from aurora_mysql.backup.times import format_instant
 from aurora_mysql.cluster.commands.machine_coverage import ApiClusters
+from aurora_mysql.cluster.commands.start_progress import print_progress
 from aurora_mysql.cluster.commands.status import format_regions
 from aurora_mysql.cluster.commands.subcommands import CallSupervisor, add_action
 from aurora_mysql.cluster.process.region_reports import FailoverOutcome, RegionsStatus
@@ -46,17 +48,23 @@ class RegionCommands:
         return 0
 
     def _switch(self, options: argparse.Namespace) -> int:
-        self._call_supervisor(options, MachinesRpc.region_switch(region=options.name), timeout_s=_REQUEST_TIMEOUT_S)
-        self._wait_for_writer(options, options.name)
+        print_progress(f"switching to region {options.name}, which must first be less than a second behind")
+        with _explain_interruption("switchover"):
+            request = MachinesRpc.region_switch(region=options.name)
+            self._call_supervisor(options, request, timeout_s=_REQUEST_TIMEOUT_S)
+            self._wait_for_writer(options, options.name)
         self._warn_of_api_clusters(options, "switch each over with `aws rds switchover-global-cluster`")
         return 0
 
     def _promote(self, options: argparse.Namespace) -> int:
         request = MachinesRpc.region_promote(force=True) if options.force else MachinesRpc.region_promote()
-        outcome = self._call_supervisor(options, request, timeout_s=_REQUEST_TIMEOUT_S)
+        with _explain_interruption("failover"):
+            outcome = self._call_supervisor(options, request, timeout_s=_REQUEST_TIMEOUT_S)
         print(*_describe_failover(outcome), sep="\n", flush=True)
         self._warn_of_api_clusters(options, "fail each over with `aws rds failover-global-cluster --allow-data-loss`")
-        if (regions := self._wait_for_writer(options, outcome["region"])) is not None:
+        with _explain_interruption("failover"):
+            regions = self._wait_for_writer(options, outcome["region"])
+        if regions is not None and outcome["time_us"]:
             check = f"/writer?cluster_id={regions['database_id']}&generation={regions['generation']}"
             print(f"the old primary may still accept writes, so make the load balancers check {check}")
         return 0
@@ -86,6 +94,14 @@ class RegionCommands:
         ApiClusters(config, lambda: self._call_supervisor(options, MachinesRpc.cluster_parts())).warn_of_uncovered(
             advice
         )
+
+
+@contextmanager
+def _explain_interruption(what: str) -> Iterator[None]:
+    try:
+        yield
+    except KeyboardInterrupt:
+        raise ControlError(f"interrupted, but the {what} continues: see `aurora-mysql region list`") from None
 
 
 def _describe_failover(outcome: FailoverOutcome) -> list[str]:

@@ -111,6 +111,8 @@ async def prepare_directory(
     is_new_directory = not directory.exists()
     if not is_new_directory and region_split.is_pending(directory):
         region_split.finish(directory, config.encryption_key)
+    if not is_new_directory:
+        _check_region_settings(config, node_dir)
     if token and is_new_directory:
         parsed = Token.parse(token.read())
         directory.initialise(config)
@@ -133,6 +135,8 @@ async def prepare_directory(
     is_first_node = bool(own.address) and not node_dir.exists and admission is None
     if token and not node_dir.exists and admission is None:
         raise ConfigError(f"{directory.root} already contains another cluster: join with an empty data directory")
+    if token and not is_new_directory:
+        output(f"the join token is not used, because {directory.root} already belongs to a cluster")
     if is_first_node:
         check_address(config, own.address)
     elif node_dir.exists:
@@ -312,3 +316,14 @@ def _check_ports(config: ClusterConfig, directory: DataDir, state: ClusterState)
             check_free(spec.host, spec.port, f"instance {spec.id}")
             if config.metrics_port:
                 check_free(config.metrics_host, spec.metrics_port, f"metrics of {spec.id}")
+
+
+def _check_region_settings(config: ClusterConfig, node_dir: NodeDirectory) -> None:
+    """Don't let the operator take an existing, independent cluster for the secondary that they have asked for."""
+    if node_dir.regions is not None or (node_dir.exists and node_dir.roster.list_unconverted()):
+        return
+    if config.primary_peers:
+        raise ConfigError(
+            f"{config.data_dir} contains a cluster that is not a secondary: use an empty data directory, or remove"
+            " [machines] primary_peers"
+        )

@@ -33,6 +33,7 @@ from aurora_mysql.cluster.state.manager_dir import ManagerDir, find_home
 from aurora_mysql.cluster.state.process_versions import list_too_old, refuse_too_old
 from aurora_mysql.cluster.state.waiting_reason import WaitingReason
 from aurora_mysql.errors import AuroraError
+from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.util import path_checks
 from aurora_mysql.util.private_files import check_owner
 
@@ -126,6 +127,7 @@ class StatusCommand:
         else:
             document = self._call_supervisor(options, SupervisorRpc.status())
             check_reported_machines(document)
-        document = {"cluster_id": state.cluster_id, "health": assess_health(document), **document}
+        cluster_id, *_ = NodeDirectory(directory.root).list_public_ids(state.cluster_id)
+        document = {"cluster_id": cluster_id, "health": assess_health(document), **document}
         add_versions(document, directory, state)
         return document

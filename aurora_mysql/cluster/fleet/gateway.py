@@ -89,7 +89,7 @@ class Gateway:
         self._relay = TunnelRelay()
         self._retiring = asyncio.Event()
         readiness = partial(fetch_readiness, directory)
-        check = HealthCheck(self._state.cluster_id, self._probes, readiness, node_dir.find_database_id)
+        check = HealthCheck(self._state.cluster_id, self._probes, readiness, node_dir.list_public_ids)
         self._health = MetricsServer(None, health=check)
         self.handlers = Handlers(GatewayRpc.route.bind(self._route), GatewayRpc.retire.bind(self._retire))
 

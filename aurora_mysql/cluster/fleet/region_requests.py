@@ -60,10 +60,10 @@ class RegionRequests:
         if self._monitor.regions is None and region == self._node_dir.roster.region:
             return True
         if self._monitor.regions is None and not self._node_dir.roster.list_unconverted():
-            raise ControlError(f"there is no machine in region {region}")
+            raise ControlError(f"there is no region {region}")
         regions = self._require_map()
         if not regions.is_member or regions.find(region) is None:
-            raise ControlError(f"there is no machine in region {region}")
+            raise ControlError(f"there is no region {region}")
         if (primary := regions.term.region) == region:
             return True
         if primary != regions.own:

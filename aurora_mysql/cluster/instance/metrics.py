@@ -57,7 +57,7 @@ class InstanceMetrics:
             instance.state.cluster_id,
             lambda: [self._report()],
             partial(fetch_readiness, instance.directory),
-            instance.locator.node_dir.find_database_id,
+            instance.locator.node_dir.list_public_ids,
         )
         self._server = MetricsServer(
             lambda: partial(render_metrics, [*self.families(), *self._api_cluster_metrics()]), health=check

@@ -32,5 +32,6 @@ def parse_peers(text: str, *, may_be_alone: bool = True) -> tuple[str, ...]:
     """Return the `peers` like :func:`parse_addresses`. Only a named region `may_be_alone`, with one machine."""
     peers = parse_addresses(text, "peers")
     if text and not len(ZONES) <= len(peers) <= MAX_PEERS and not (may_be_alone and len(peers) == 1):
-        raise ConfigError(f"[machines] peers must list {len(ZONES)} to {MAX_PEERS} machines, not {len(peers)}")
+        hint = ", unless [machines] region is set" if len(peers) == 1 else ""
+        raise ConfigError(f"[machines] peers must list {len(ZONES)} to {MAX_PEERS} machines, not {len(peers)}{hint}")
     return peers

@@ -48,7 +48,8 @@ class RegionFleet(PeerFleet):
 
     def start_region(self, name: str) -> None:
         """Start the region's machines that don't run, and wait until all are ready."""
-        self.begin(*(one for one in self.numbers[name] if self[one].process is None or self[one].process.poll()))
+        processes = {number: self[number].process for number in self.numbers[name]}
+        self.begin(*(number for number, one in processes.items() if one is None or one.poll() is not None))
         self.wait_ready(*self.numbers[name])
 
     def first(self, name: str) -> Host:

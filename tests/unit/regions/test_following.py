@@ -22,7 +22,7 @@ def test_the_lag_ignores_the_difference_of_the_clocks_and_grows_during_a_silence
 
 def test_records_become_whole_commits_and_a_gap_is_refused(tmp_path):
     collector, part = CommitCollector(tmp_path, 4), bytes(MEMORY_BYTES // 2)
-    assert collector.feed([(4, 1, True, b"a"), (5, 1, False, b"b")]) == [(b"a",)]
+    assert collector.feed([(3, 1, True, b"known"), (4, 1, True, b"a"), (5, 1, False, b"b")]) == [(b"a",)]
     assert collector.feed([(6, 1, True, b"c"), (7, 2, False, part), (8, 2, False, part)]) == [[b"b", b"c"]]
     (large,) = collector.feed([(9, 2, True, b"d")])
     assert type(large) is SpilledRecords and list(large) == [part, part, b"d"]
