@@ -10,7 +10,7 @@ import dataclasses
 import json
 import uuid
 
-from aurora_mysql.cluster.state import staged_volume
+from aurora_mysql.cluster.state import api_snapshots, staged_volume
 from aurora_mysql.cluster.state.cluster_key import unlock_cluster
 from aurora_mysql.cluster.state.data_dir import ClusterState, DataDir
 from aurora_mysql.cluster.state.guards import read_guards, write_guards
@@ -94,7 +94,9 @@ def _set_manager_aside(directory: DataDir, state: ClusterState, key: str) -> Non
     root = unlock_cluster(directory, state, key=key)
     write_guards(directory, root, read_guards(directory, root))
     # The first region's identities must not log in here, even if this region never runs a manager.
-    ManagedSettings(directory, root).write(IAM_SETTINGS, None)
+    # The API's snapshots are in that region's volume, and in the files that move.
+    for name in (IAM_SETTINGS, api_snapshots.SETTINGS_NAME):
+        ManagedSettings(directory, root).write(name, None)
     (aside := directory.root / _OLD_MANAGER).mkdir(exist_ok=True)
     for entry in entries:
         entry.rename(aside / entry.name)
