@@ -119,7 +119,9 @@ async def create_db_cluster(call: Call) -> Params:
     creation = hooks.Creation(call.params, "empty")
     for prepare in hooks.CREATIONS:
         creation = await prepare(call) or creation
-    params, database = creation.params, creation.params.get("DatabaseName")
+    # AWS's clients add a PreSignedUrl for a SourceRegion. The regions authenticate each other without it.
+    params = {name: value for name, value in creation.params.items() if name != "PreSignedUrl"}
+    database = params.get("DatabaseName")
     if not re.fullmatch(r"[A-Za-z][A-Za-z0-9_]{0,31}", params.get("MasterUsername", "")):
         raise InvalidParameter("MasterUsername must be a letter and up to 31 letters, digits and underscores.")
     check_database_name(database)
