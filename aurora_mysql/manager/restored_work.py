@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from aurora_mysql.cluster.state.manager_dir import UNREPLICATED_TABLE
 from aurora_mysql.manager.core.clusters import CLUSTERS
 from aurora_mysql.manager.core.tags import remove_tags
 from aurora_mysql.manager.services.exports import records as exports
@@ -28,5 +29,5 @@ def leave_global_clusters(document: Document) -> list[str]:
     for record in document[GLOBAL_CLUSTERS].values():
         for arn in [arn for arn in document["tags"] if arn.endswith(f":{GLOBAL_KIND}:{record['settings']['name']}")]:
             remove_tags(document, arn)
-    document[GLOBAL_CLUSTERS] = {}
+    document[GLOBAL_CLUSTERS], document[UNREPLICATED_TABLE] = {}, {}
     return notes

@@ -26,7 +26,7 @@ class ApiClusters:
     def _reload(self) -> None:
         listed = list_clusters(self._home, self._key)
         self._clusters = [cluster for cluster in listed.clusters if not cluster.is_home]
-        self._problem = listed.problem
+        self._problem, self._unreplicated_elsewhere = listed.problem, listed.unreplicated_elsewhere
 
     def _find_parts(self, machines: MachinesStatus) -> PartsByMachine:
         try:
@@ -83,6 +83,8 @@ class ApiClusters:
         """Name the clusters, on which the calling command doesn't act."""
         if names := ", ".join(cluster.name for cluster in self._clusters):
             _warn(f"this command doesn't cover the API's clusters {names}: {consequence}")
+        for region, lacking in self._unreplicated_elsewhere.items():
+            _warn(f"the API's clusters {', '.join(lacking)} have no secondary, and stay in region {region}")
         if self._problem:
             _warn(f"this command covers no cluster of the API, and {self._problem}")
 

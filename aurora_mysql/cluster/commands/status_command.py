@@ -92,7 +92,7 @@ class StatusCommand:
             document["health"] = assess_installation(document["health"], others, document.get("regions"))
             document["clusters"] += others["list"]
             if "regions" in document:
-                document["warnings"] = list_region_warnings(document["regions"], others["list"])
+                document["warnings"] = list_region_warnings(document["regions"], others)
         print(json.dumps(document, indent=2) if options.json else format_status(document))
 
     def _show_api_cluster(self, options: argparse.Namespace, config: ClusterConfig, home: DataDir) -> None:

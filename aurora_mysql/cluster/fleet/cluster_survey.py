@@ -68,6 +68,7 @@ async def survey_clusters(home: DataDir, listed: ClusterList, peers: Mapping[str
         "list": [summarize_cluster(one, seen.get(one.resource_id, unasked), owners, now_s) for one in clusters],
         "is_complete": not listed.problem,
         "problems": [*_find_installation_problems(home, listed), *missing_copies],
+        "unreplicated_elsewhere": listed.unreplicated_elsewhere,
     }
 
 

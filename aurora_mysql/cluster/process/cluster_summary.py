@@ -170,16 +170,21 @@ def assess_installation(own: Health, others: ClustersStatus, regions: RegionsSta
     unhealthy.sort(key=lambda pair: pair[1]["state"] == "degraded")
     problems = [*own["problems"], *others["problems"]]
     problems += [f"cluster {name} is {health['state']} ({', '.join(health['problems'])})" for name, health in unhealthy]
-    problems += [] if regions is None else list_region_warnings(regions, others["list"])
+    problems += [] if regions is None else list_region_warnings(regions, others)
     return {"state": "degraded" if problems and own["state"] == "ok" else own["state"], "problems": problems}
 
 
-def list_region_warnings(regions: RegionsStatus, clusters: Sequence[ClusterStatus]) -> list[str]:
-    """Name, for each other region of the home cluster, the API's clusters that have no copy there."""
-    kept = [one for one in clusters if one["kind"] == "api" and one["state"] not in ("deleting", "failed")]
-    others = (one["name"] for one in regions["list"] if one["name"] != regions["own"])
-    lacking = {name: ", ".join(one["name"] for one in kept if name not in one.get("regions", ())) for name in others}
-    return [f"region {region} has no copy of the API's clusters: {names}" for region, names in lacking.items() if names]
+def list_region_warnings(regions: RegionsStatus, clusters: ClustersStatus) -> list[str]:
+    """Name the API's clusters that have no secondary, in this region and in the home cluster's other regions."""
+    kept = (one for one in clusters["list"] if one["kind"] == "api" and one["state"] not in ("deleting", "failed"))
+    names = ", ".join(one["name"] for one in kept if not one.get("regions"))
+    own, elsewhere = regions["own"], clusters.get("unreplicated_elsewhere", {})
+    others = [one["name"] for one in regions["list"] if one["name"] != own]
+    return [f"region {region} has no copy of the API's clusters: {names}" for region in others if names] + [
+        f"region {own} has no copy of the API's clusters of region {region}: {', '.join(elsewhere[region])}"
+        for region in others
+        if elsewhere.get(region)
+    ]
 
 
 def describe_quorums(machines: MachinesStatus, others: ClustersStatus) -> dict[str, str]:

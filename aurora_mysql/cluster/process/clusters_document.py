@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from typing import Literal, NotRequired, TypedDict
 
 
@@ -35,10 +36,16 @@ class ClusterStatus(TypedDict):
 
 
 class ClustersStatus(TypedDict):
-    """The API's clusters. `problems` are those of the installation that belong to no single cluster."""
+    """The API's clusters.
+
+    Attributes:
+        problems: those of the installation that belong to no single cluster.
+        unreplicated_elsewhere: see `ClusterList`. Release 0.6 omits this.
+    """
 
     is_complete: bool
     problems: list[str]
+    unreplicated_elsewhere: NotRequired[Mapping[str, Sequence[str]]]
     list: list[ClusterStatus]
 
 

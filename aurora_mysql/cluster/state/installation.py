@@ -7,11 +7,11 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from aurora_mysql.cluster.state.data_dir import DataDir
-from aurora_mysql.cluster.state.manager_dir import CLUSTERS_TABLE, DELETED_TABLE, ManagerDir
+from aurora_mysql.cluster.state.manager_dir import CLUSTERS_TABLE, DELETED_TABLE, UNREPLICATED_TABLE, ManagerDir
 from aurora_mysql.cluster.state.sealed_files import read_sealed
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import AuroraError, ConfigError
@@ -48,6 +48,8 @@ class ClusterList:
     problem: str = ""
     #: False if this machine has no records, because it runs no manager, or has not yet received them from the others.
     has_records: bool = True
+    #: By region, the names of the other regions' clusters that have no secondary, as their managers last reported them.
+    unreplicated_elsewhere: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
     def find(self, name: str) -> InstalledCluster:
         """Return the cluster that has this name or resource id. Raises ConfigError."""
@@ -97,7 +99,7 @@ def _list_from_tables(home: DataDir, read: Callable[[ManagerDir], dict[str, Any]
     if home.exists() and not any(cluster.is_home for cluster in clusters):
         clusters.append(InstalledCluster(_read_name(home), "", home, True, True, None))
     clusters.sort(key=lambda cluster: (not cluster.is_home, cluster.name))
-    return ClusterList(clusters, problem, has_records=bool(records))
+    return ClusterList(clusters, problem, bool(records), tables.get(UNREPLICATED_TABLE, {}))
 
 
 def find_bucket(record: Record) -> Mapping[str, Any] | None:

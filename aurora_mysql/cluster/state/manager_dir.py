@@ -33,6 +33,8 @@ DELETED_TABLE: Final = "rds.deleted"
 #: The tables with the snapshots by name, and with the buckets of deleted clusters by resource id.
 SNAPSHOTS_TABLE: Final = "rds.snapshots"
 RETIRED_BUCKETS_TABLE: Final = "rds.retired_buckets"
+#: The table with the names of other regions' clusters that have no secondary, by the home cluster's name of the region.
+UNREPLICATED_TABLE: Final = "rds.unreplicated_elsewhere"
 #: The key of the API's encrypted clusters that name none.
 DEFAULT_KEY_FILE = "default.key"
 #: The configuration file in the directory of a cluster of the API.

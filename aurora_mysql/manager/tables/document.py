@@ -53,6 +53,7 @@ Document = TypedDict(
         "rds.retired_buckets": dict[str, RetiredBucket],
         "rds.snapshots": dict[str, SnapshotRecord],
         "rds.subnet_groups": dict[str, SubnetGroup],
+        "rds.unreplicated_elsewhere": dict[str, list[str]],
         "secretsmanager.secrets": dict[str, Secret],
         "sns.outbox": Outbox,
         "sns.signer": Signer,

@@ -41,6 +41,9 @@ def test_requests_between_managers_keep_their_names():
     reports = {"list_set_aside", "list_pending_parameters"}
     assert reports <= names
     names -= reports
+    between_regions = {"region_request", "region_request_to_leader"}
+    assert between_regions <= names
+    names -= between_regions
     assert names == {"describe_part", "invite", "read_logs", "read_load_histories", "read_load_details", *snapshots}
     assert set(log_reads.READS) == {"sum_sizes", "describe_streams", "search", "describe_files", "download"}
     details = "read_extremes", "read_stacks"

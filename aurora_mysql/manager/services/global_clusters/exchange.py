@@ -6,10 +6,12 @@ import asyncio
 import hashlib
 import json
 import logging
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TypedDict
 
 from aurora_mysql.cluster.process.rpc import ControlError
+from aurora_mysql.cluster.state.manager_dir import UNREPLICATED_TABLE
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.services.global_clusters import records
@@ -30,11 +32,15 @@ class _Question(TypedDict):
 
 
 class _Answer(TypedDict):
-    """`region` is the API's name, and `table` is empty if it has the question's digest."""
+    """`region` is the API's name, and `table` is empty if it has the question's digest.
+
+    `unreplicated` has the names of the region's clusters that have no secondary.
+    """
 
     region: str
     table: Table
     views: dict[str, MemberView]
+    unreplicated: list[str]
 
 
 _EXCHANGE = RegionRequest[_Question, _Answer]("exchange")
@@ -63,7 +69,9 @@ async def survey_regions(manager: Manager, *, wants_views: bool = True) -> Surve
             log.debug("the manager of region %s does not answer: %s", home_region, error)
             return None
 
-    answers = await asyncio.gather(*map(ask, list_linked_regions(manager)))
+    linked = list_linked_regions(manager)
+    answers = await asyncio.gather(*map(ask, linked))
+    await _record_unreplicated(manager, dict(zip(linked, answers, strict=True)))
     views, seen, conflict = dict[str, MemberView](), {manager.region}, ""
     for answer in filter(None, answers):
         if answer["region"] in seen:
@@ -75,6 +83,15 @@ async def survey_regions(manager: Manager, *, wants_views: bool = True) -> Surve
             async with records.change(manager, answer["table"]):
                 log.debug("the global clusters of region %s are merged", answer["region"])
     return Survey(views | (await fetch_local_views(manager) if wants_views else {}), conflict)
+
+
+async def _record_unreplicated(manager: Manager, answers: Mapping[str, _Answer | None]) -> None:
+    """Store the names for the health. Those of a region that doesn't answer stay, because it may be lost."""
+    known = manager.document[UNREPLICATED_TABLE]
+    reported = {name: known.get(name) if one is None else one["unreplicated"] for name, one in answers.items()}
+    if (table := {region: names for region, names in reported.items() if names}) != known:
+        async with manager.store.change() as document:
+            document[UNREPLICATED_TABLE] = table
 
 
 async def keep_exchanging(manager: Manager) -> None:
@@ -93,7 +110,8 @@ def _compute_digest(manager: Manager) -> str:
 async def _answer(manager: Manager, question: _Question) -> _Answer:
     views = await fetch_local_views(manager) if question["wants_views"] else {}
     table = {} if question["digest"] == _compute_digest(manager) else manager.document[GLOBAL_CLUSTERS]
-    return {"region": manager.region, "table": table, "views": views}
+    unreplicated = records.list_unreplicated(manager.document)
+    return {"region": manager.region, "table": table, "views": views, "unreplicated": unreplicated}
 
 
 _EXCHANGE.register(_answer)

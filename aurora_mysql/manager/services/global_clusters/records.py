@@ -61,6 +61,16 @@ def has_other_members(document: Document, cluster: ClusterRecord) -> bool:
     return record is not None and bool(list_members(record).keys() - {cluster["attributes"]["DbClusterResourceId"]})
 
 
+def list_unreplicated(document: Document) -> list[str]:
+    """Return the names of the clusters that the API has created, and that have a copy in no other region."""
+    return sorted(
+        name
+        for name, cluster in document[CLUSTERS].items()
+        if not cluster["is_home"] and cluster["attributes"]["Status"] not in ("deleting", "failed")
+        if "global_cluster" not in cluster or not cluster["global_cluster"]["home_regions"]
+    )
+
+
 def revise_settings(manager: Manager, record: GlobalRecord) -> GlobalSettings:
     """Return the settings for a change, with a version that replaces the other regions' copies."""
     settings = record["settings"]

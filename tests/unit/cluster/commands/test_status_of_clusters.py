@@ -138,9 +138,17 @@ def test_machines_show_the_quorums_that_lack_them_and_regions_the_clusters():
     assert describe(summarize(observe(make_status(role="reader"))))["m1"] == "not in the quorum of shop"
     assert describe(summarize(observe()))["m1"] == "unknown for shop"
     assert describe(is_complete=False)["m1"] == "not all are known"
-    warning = "region west has no copy of the API's clusters: old, shop"
-    regions = {"own": "main", "list": [{"name": "main"}, {"name": "west"}]}
-    assert list_region_warnings(regions, [stopped, lacking]) == [warning]
+
+
+def test_clusters_without_a_secondary_degrade_the_health_of_every_region() -> None:
+    regions = {"own": "main", "list": [{"name": "main"}, {"name": "west"}, {"name": "south"}]}
+    stopped = summarize(observe(), "stopped", name="old")
+    found = {"list": [stopped, stopped | {"name": "copied", "regions": ["west"]}], "problems": [], "is_complete": True}
+    own = [f"region {name} has no copy of the API's clusters: old" for name in ("west", "south")]
+    assert list_region_warnings(regions, found) == own
+    found |= {"list": [], "unreplicated_elsewhere": {"west": ["a", "b"], "removed": ["c"]}}
+    problem = "region main has no copy of the API's clusters of region west: a, b"
+    assert assess_installation(OK, found, regions) == {"state": "degraded", "problems": [problem]}
 
 
 def install(root: Path, states: dict[str, str], remote: tuple[str, ...] = ()) -> DataDir:
