@@ -5,100 +5,23 @@ The tests share the machines and must run in order.
 
 from __future__ import annotations
 
-import subprocess
-import sys
-from contextlib import closing, contextmanager
+import json
 from datetime import UTC, datetime, timedelta
 
 import psycopg
 import pymysql
 import pytest
-from botocore.exceptions import ClientError
 
 from tests.support.cluster import wait_for
-from tests.support.machines.api import Api
-from tests.support.machines.fleet import Fleet
+from tests.support.machines.global_clusters import EAST, MYSQL, WEST, start_regions
 from tests.support.machines.regions import wait_following
 from tests.support.manager import MASTER_PASSWORD, MASTER_USER
 
 pytestmark = [pytest.mark.cluster, pytest.mark.fault]
 
-EAST, WEST = 1, 2
-REGIONS = {EAST: "us-east-1", WEST: "eu-west-1"}
 WORLD = {"GlobalClusterIdentifier": "world"}
-MYSQL = {"Engine": "aurora-mysql"}
 MASTER = {"MasterUsername": MASTER_USER, "MasterUserPassword": MASTER_PASSWORD}
 ITEMS = "SELECT id FROM shop.item ORDER BY id"
-
-
-class Region:
-    """The RDS API and the clusters of one machine."""
-
-    def __init__(self, fleet, number):
-        self.fleet, self.number, self.host = fleet, number, fleet[number]
-        wait_for(lambda: self.host.cli("env").returncode == 0, 60, "the manager")
-        self.api = Api(fleet, first=number)
-
-    def __call__(self, action, **parameters):
-        return self.api.retry(self.number, "rds", action, **parameters)
-
-    def refusal(self, action, **parameters):
-        with pytest.raises(ClientError) as caught:
-            self(action, **parameters)
-        return str(caught.value)
-
-    def cluster(self, name):
-        return self("describe_db_clusters", DBClusterIdentifier=name)["DBClusters"][0]
-
-    def add_instance(self, cluster, engine=MYSQL):
-        names = {"DBClusterIdentifier": cluster, "DBInstanceIdentifier": f"{cluster}-1"}
-        self("create_db_instance", **names, **engine, DBInstanceClass="db.t3.medium")
-
-    def wait_for_instance(self, cluster):
-        self.api.wait_for_instances(self.number, ["available"], cluster)
-
-    def wait_for_cluster(self, cluster):
-        self.api.wait_for_cluster(self.number, cluster)
-
-    def query(self, cluster, sql, endpoint="Endpoint"):
-        return self.api.query(self.number, self.cluster(cluster), sql, endpoint)
-
-    def describe(self, name="world"):
-        return self("describe_global_clusters", GlobalClusterIdentifier=name)["GlobalClusters"][0]
-
-    def wait_for_roles(self, roles, name="world"):
-        """Wait until the members, by identifier, are "writer" or have these values of SynchronizationStatus."""
-        seen = {}
-
-        def has_roles():
-            found = self.describe(name)
-            seen.clear()
-            for one in found["GlobalClusterMembers"]:
-                role = "writer" if one["IsWriter"] else one["SynchronizationStatus"]
-                seen[one["DBClusterArn"].rpartition(":")[2]] = role
-            return seen == roles and found["Status"] == "available"
-
-        try:
-            wait_for(has_roles, 90, f"the roles {roles}", every_s=0.3)
-        except AssertionError as error:
-            raise AssertionError(f"{error}: {seen}, {self.events()}") from None
-
-    def events(self):
-        return [event["Message"] for event in self("describe_events")["Events"]]
-
-
-@contextmanager
-def start_regions(directory):
-    with closing(Fleet(directory)) as fleet:
-        for number, region in REGIONS.items():
-            key, fleet[number].config = directory / f"{region}.key", directory / f"{region}.toml"
-            subprocess.run([sys.executable, "-m", "aurora_mysql.cluster.cli", "key", "create", str(key)], check=True)
-            manager = f'[manager]\nenabled = true\nregion = "{region}"\n[failover]\nmachine_timeout_s = 3\n'
-            fleet[number].config.write_text(fleet.config.read_text() + manager)
-        fleet.bootstrap("--region", "east")
-        fleet.join(WEST, arguments=("--region", "west"))
-        wait_following(fleet[EAST], fleet[WEST])
-        yield Region(fleet, EAST), Region(fleet, WEST)
 
 
 @pytest.fixture(scope="module")
@@ -107,26 +30,24 @@ def regions(tmp_path_factory):
         yield both
 
 
-def choose_key(region):
-    return {"KmsKeyId": f"local:{region.host.config.with_suffix('.key')}"}
-
-
 def test_a_secondary_without_instances_follows(regions):
     east, west = regions
     shop = {"DBClusterIdentifier": "shop", "DatabaseName": "shop", "StorageEncrypted": True}
-    east("create_db_cluster", **shop, **MYSQL, **MASTER, **choose_key(east))
+    east("create_db_cluster", **shop, **MYSQL, **MASTER, **east.choose_key())
     east.add_instance("shop")
     east.wait_for_instance("shop")
     east.query("shop", "CREATE TABLE shop.item AS SELECT 1 AS id")
-    assert "region west has no copy of the API's clusters: shop" in east.host.run("status").partition("\n\n")[0]
+    east.wait_for_problem("region west has no copy of the API's clusters: shop")
+    west.wait_for_problem("region west has no copy of the API's clusters of region east: shop")
     tags = [{"Key": "team", "Value": "web"}]
     created = east("create_global_cluster", **WORLD, SourceDBClusterIdentifier="shop", Tags=tags)["GlobalCluster"]
     assert east("list_tags_for_resource", ResourceName=created["GlobalClusterArn"])["TagList"] == tags
-    copy = {"DBClusterIdentifier": "copy", **WORLD, **MYSQL, **choose_key(west)}
+    copy = {"DBClusterIdentifier": "copy", **WORLD, **MYSQL, **west.choose_key()}
     assert "omit MasterUsername" in west.refusal("create_db_cluster", **copy, **MASTER)
     assert "must be true" in west.refusal("create_db_cluster", **copy, StorageEncrypted=False)
     assert "already has a cluster in us-east-1" in east.refusal("create_db_cluster", **copy)
-    assert west("create_db_cluster", **copy, EnableGlobalWriteForwarding=True)["DBCluster"]["Status"] == "creating"
+    copy |= {"EnableGlobalWriteForwarding": True, "SourceRegion": "us-east-1"}  # boto3 adds a long PreSignedUrl
+    assert west("create_db_cluster", **copy)["DBCluster"]["Status"] == "creating"
     west.wait_for_cluster("copy")
     for region in regions:
         region.wait_for_roles({"shop": "writer", "copy": "connected"})
@@ -136,7 +57,8 @@ def test_a_secondary_without_instances_follows(regions):
     assert [one["DBClusterIdentifier"] for one in west("describe_db_instances")["DBInstances"]].count("copy") == 0
     assert west.describe()["Endpoint"] == described["Endpoint"]
     east.query("shop", "INSERT INTO shop.item VALUES (2)")
-    assert east.host.run("status").startswith("health            ok\n")
+    for region in regions:
+        region.wait_for_problem()
 
 
 def test_members_refuse_what_would_separate_them(regions):
@@ -173,11 +95,13 @@ def test_a_secondary_forwards_writes_and_takes_over_without_loss(regions):
             return west.api.call(WEST, "cloudwatch", "get_metric_statistics", **metric, **period)["Datapoints"]
 
         assert wait_for(read, 20, name, every_s=0.5)[0]["Unit"] == "Milliseconds"
+    assert [region.find_global_writer() for region in regions] == ["shop-1", "shop-1"]
     target = west.cluster("copy")["DBClusterArn"]
     started = east("switchover_global_cluster", **WORLD, TargetDbClusterIdentifier=target)["GlobalCluster"]
     assert (started["Status"], started["FailoverState"]["ToDbClusterArn"]) == ("switching-over", target)
     east.wait_for_roles({"shop": "connected", "copy": "writer"})
     assert "Global switchover to DB cluster copy in Region eu-west-1 finished" in west.events()
+    assert [region.find_global_writer() for region in regions] == ["copy-1", "copy-1"]
     east.query("shop", "INSERT INTO shop.item VALUES (5)")
     assert west.query("copy", ITEMS) == [(1,), (2,), (3,), (4,), (5,)]
     with pytest.raises(pymysql.OperationalError, match="read-only"):
@@ -190,6 +114,8 @@ def test_a_surviving_region_fails_over_and_the_records_converge(regions):
     east.fleet.network.cut([EAST], [WEST])
     west.query("copy", "INSERT INTO shop.item VALUES (6)")
     east.wait_for_roles({"shop": "pending-resync", "copy": "writer"})
+    east.wait_for_problem("cluster shop is degraded (the primary region eu-west-1 is unreachable")
+    west.wait_for_problem("cluster copy is degraded (the secondary region us-east-1 is unreachable")
     target = {"TargetDbClusterIdentifier": "shop"}
     assert "AllowDataLoss" in east.refusal("failover_global_cluster", **WORLD, **target)
     east("failover_global_cluster", **WORLD, **target, AllowDataLoss=True)
@@ -200,6 +126,7 @@ def test_a_surviving_region_fails_over_and_the_records_converge(regions):
     east.fleet.network.heal()
     wait_for(lambda: west.cluster("copy")["GlobalClusterIdentifier"] == "earth", 60, "the new name", every_s=0.3)
     west.wait_for_roles({"shop": "writer", "copy": "connected"}, "earth")
+    assert [region.find_global_writer("earth") for region in regions] == ["shop-1", "shop-1"]
     assert east.describe("earth")["TagList"] == [{"Key": "team", "Value": "web"}]
     wait_for(lambda: west.query("copy", ITEMS, "ReaderEndpoint")[-2:] == [(5,), (7,)], 30, "the primary's rows")
     (snapshot,) = west("describe_db_cluster_snapshots", DBClusterIdentifier="copy")["DBClusterSnapshots"]
@@ -217,6 +144,26 @@ def test_the_lost_commits_are_restored_from_the_snapshot(regions):
     west.query("lost", "INSERT INTO shop.item VALUES (8)")
     assert west.query("lost", ITEMS)[-3:] == [(5,), (6,), (8,)]
     west("delete_db_cluster", **lost, SkipFinalSnapshot=True, DeleteDBInstances=True)
+
+
+@pytest.mark.exhaustive
+def test_the_region_commands_leave_the_members_in_their_roles(regions):
+    east, west = regions
+
+    def list_processes():
+        names = {east: "shop", west: "copy"}
+        return [json.loads(one.host.run("status", "--json", "--cluster", names[one]))["processes"] for one in regions]
+
+    processes = list_processes()
+    for old, new, name, command in ((east, west, "copy", "switch west"), (west, east, "shop", "promote --force")):
+        wait_following(old.host, new.host)
+        done = new.host.cli("region", *command.split())
+        assert done.returncode == 0 and f"doesn't cover the API's clusters {name}" in done.stderr, done.stderr
+        for one in regions:
+            one.wait_for_problem()
+            one.wait_for_roles({"shop": "writer", "copy": "connected"}, "earth")
+            assert one.find_global_writer("earth") == "shop-1"
+    assert list_processes() == processes
 
 
 def test_a_removed_secondary_becomes_independent(regions):

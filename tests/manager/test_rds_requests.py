@@ -77,7 +77,7 @@ def test_a_cluster_without_instances_returns_its_inputs_and_is_protected(manager
         ({"MasterUserPassword": "short"}, "InvalidParameterValue"),
         ({"DatabaseName": "a`b"}, "InvalidParameterValue"),
         ({"BackupRetentionPeriod": 36}, "InvalidParameterValue"),
-        ({"GlobalClusterIdentifier": "world"}, "InvalidParameterValue"),
+        ({"GlobalClusterIdentifier": "world"}, "GlobalClusterNotFoundFault"),
         ({"KmsKeyId": "alias/aws/rds"}, "InvalidParameterCombination"),
         ({"StorageEncrypted": True, "KmsKeyId": "no-such-form"}, "KMSKeyNotAccessibleFault"),
     ],
