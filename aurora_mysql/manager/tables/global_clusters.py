@@ -52,6 +52,10 @@ class GlobalMember(TypedDict):
     origin: str
 
 
+def is_removed(member: GlobalMember) -> bool:
+    return member["removals"] % 2 == 1
+
+
 class GlobalRecord(TypedDict):
     """A global cluster. `members` are by the resource ids of their clusters."""
 

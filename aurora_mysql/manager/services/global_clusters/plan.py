@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from enum import Enum
 
 from aurora_mysql.cluster.process.region_reports import RegionsStatus
-from aurora_mysql.manager.services.global_clusters.merging import is_removed, list_members
+from aurora_mysql.manager.services.global_clusters.merging import list_members
 from aurora_mysql.manager.tables.clusters import ClusterRecord
-from aurora_mysql.manager.tables.global_clusters import GlobalRecord
+from aurora_mysql.manager.tables.global_clusters import GlobalRecord, is_removed
 from aurora_mysql.network.region_map import RegionMap
 
 

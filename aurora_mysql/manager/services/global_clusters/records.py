@@ -10,13 +10,13 @@ from aurora_mysql.manager.core.clusters import CLUSTERS
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.core.tags import add_tags, list_tags, remove_tags
-from aurora_mysql.manager.services.global_clusters.merging import is_removed, list_existing, list_members, merge_tables
+from aurora_mysql.manager.services.global_clusters.merging import list_existing, list_members, merge_tables
 from aurora_mysql.manager.services.rds.dns_names import Kind, choose_host
 from aurora_mysql.manager.services.rds.events import record_event
 from aurora_mysql.manager.services.rds.names import GLOBAL_KIND, format_arn, resolve_name
 from aurora_mysql.manager.tables.clusters import ClusterRecord
 from aurora_mysql.manager.tables.document import Document
-from aurora_mysql.manager.tables.global_clusters import GlobalRecord, GlobalSettings, MemberFacts
+from aurora_mysql.manager.tables.global_clusters import GlobalRecord, GlobalSettings, MemberFacts, is_removed
 from aurora_mysql.network.node_directory import NodeDirectory
 
 GLOBAL_CLUSTERS: Final = "rds.global_clusters"

@@ -12,11 +12,11 @@ from aurora_mysql.cluster.state.config import ClusterConfig, connect_address
 from aurora_mysql.cluster.state.config_checks import DNS_LABEL
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES
 from aurora_mysql.manager.core.context import Manager
-from aurora_mysql.manager.services.global_clusters.merging import list_members
 from aurora_mysql.manager.services.rds.addresses import CUSTOM_ENDPOINTS, get_routing_address
 from aurora_mysql.manager.services.rds.engines import MYSQL
 from aurora_mysql.manager.services.rds.names import is_hidden
 from aurora_mysql.manager.tables.document import Document
+from aurora_mysql.manager.tables.global_clusters import is_removed
 from aurora_mysql.manager.tables.network import ClusterEndpoint
 
 #: This table outlives the zone.
@@ -92,7 +92,8 @@ def list_endpoints(config: ClusterConfig, document: Document) -> Iterator[Endpoi
             yield Endpoint(Kind.ROUTING, name, name, get_routing_address(attributes))
         membership = record.get("global_cluster")
         shared = None if membership is None else document["rds.global_clusters"].get(membership["id"])
-        if shared is not None and attributes["DbClusterResourceId"] in list_members(shared):
+        member = None if shared is None else shared["members"].get(attributes["DbClusterResourceId"])
+        if shared is not None and member is not None and not is_removed(member):
             yield Endpoint(Kind.GLOBAL, shared["settings"]["name"], name, attributes["Endpoint"])
     for name, instance in document[INSTANCES].items():
         if (endpoint := instance["attributes"].get("Endpoint")) is not None and not is_hidden(name):
