@@ -20,6 +20,7 @@ from aurora_mysql.cluster.fleet.fleet_rpc import (
     TermFields,
 )
 from aurora_mysql.cluster.fleet.peer_messages import PeerRequest, PeerState, describe_wrong_target
+from aurora_mysql.cluster.fleet.peers import Peer
 from aurora_mysql.cluster.fleet.problem_log import ProblemLog
 from aurora_mysql.cluster.fleet.region_monitor import RegionMonitor
 from aurora_mysql.cluster.fleet.region_requests import RegionRequests
@@ -134,7 +135,10 @@ class FleetRequests:
         return await self.handle(PeerRpc.switch_region(region=region, is_forwarded=is_forwarded))
 
     async def _admit_for_region(self, request: JoinRequest) -> JoinResponse:
-        return await self.handle(PeerRpc.admit_peer(request=request))
+        admission = PeerRpc.admit_peer(request=request)
+        if self._should_forward(admission) and self._find_writer_peer() is None:  # the machine asks again
+            raise ControlError(f"region {self._node_dir.roster.region} {join.NOT_READY}: it is electing its leader")
+        return await self.handle(admission)
 
     async def _ask_region(self, region: str, text: str) -> str:
         if (link := self._regions.links.get(region)) is None:
@@ -216,10 +220,12 @@ class FleetRequests:
     def _should_forward(self, request: Request[object]) -> bool:
         return request.is_for(*_WRITER_METHODS) and self._group.writer() is None
 
-    async def _forward_to_writer[R](self, request: Request[R]) -> R:
+    def _find_writer_peer(self) -> Peer | None:
         writer = self._fleet.writer
-        peer = None if writer is None else self._fleet.peers.get(writer.machine)
-        if peer is None:
+        return None if writer is None else self._fleet.peers.get(writer.machine)
+
+    async def _forward_to_writer[R](self, request: Request[R]) -> R:
+        if (peer := self._find_writer_peer()) is None:
             raise ControlError("no writer is reachable from this machine; try again")
         if request.is_for(WriterRpc.reset_administrator):
             await peer.call(PeerRpc.keep_password(text=self._group.directory.password_path.read_text()))
