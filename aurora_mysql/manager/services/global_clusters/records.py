@@ -10,13 +10,13 @@ from aurora_mysql.manager.core.clusters import CLUSTERS
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.core.tags import add_tags, list_tags, remove_tags
-from aurora_mysql.manager.services.global_clusters.merging import is_removed, list_existing, list_members, merge_tables
+from aurora_mysql.manager.services.global_clusters.merging import list_existing, list_members, merge_tables
 from aurora_mysql.manager.services.rds.dns_names import Kind, choose_host
 from aurora_mysql.manager.services.rds.events import record_event
 from aurora_mysql.manager.services.rds.names import GLOBAL_KIND, format_arn, resolve_name
 from aurora_mysql.manager.tables.clusters import ClusterRecord
 from aurora_mysql.manager.tables.document import Document
-from aurora_mysql.manager.tables.global_clusters import GlobalRecord, GlobalSettings, MemberFacts
+from aurora_mysql.manager.tables.global_clusters import GlobalRecord, GlobalSettings, MemberFacts, is_removed
 from aurora_mysql.network.node_directory import NodeDirectory
 
 GLOBAL_CLUSTERS: Final = "rds.global_clusters"
@@ -59,6 +59,16 @@ def is_leaving(document: Document, cluster: ClusterRecord) -> bool:
 def has_other_members(document: Document, cluster: ClusterRecord) -> bool:
     record = find_global_record(document, cluster)
     return record is not None and bool(list_members(record).keys() - {cluster["attributes"]["DbClusterResourceId"]})
+
+
+def list_unreplicated(document: Document) -> list[str]:
+    """Return the names of the clusters that the API has created, and that have a copy in no other region."""
+    return sorted(
+        name
+        for name, cluster in document[CLUSTERS].items()
+        if not cluster["is_home"] and cluster["attributes"]["Status"] not in ("deleting", "failed")
+        if "global_cluster" not in cluster or not cluster["global_cluster"]["home_regions"]
+    )
 
 
 def revise_settings(manager: Manager, record: GlobalRecord) -> GlobalSettings:
