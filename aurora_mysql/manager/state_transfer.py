@@ -104,6 +104,7 @@ def import_state(export: Path, home: DataDir, cluster_key: str, export_key: str)
             if "bucket" not in record and not (manager.root / _SNAPSHOTS_DIR / record["id"] / "manifest.json").exists():
                 _copy_snapshot(name, record["id"], export, manager.root)
         notes = _fail_absent_clusters(manager, document)
+        notes += [f"not imported: {lost}" for lost in leave_global_clusters(document)]
         replaced = [manager.state_path, manager.root / _KEY_FILE, *([default_key] if has_other_key else [])]
         replaced.append(manager.call_log)  # only the replaced key decrypts it
         notes += _set_aside([path for path in replaced if path.exists()], manager)

@@ -199,7 +199,9 @@ def test_postgresql_members_are_created_before_their_instances(regions):
 
     west("create_global_cluster", **name, **engine, DatabaseName="app")
     east("create_db_cluster", DBClusterIdentifier="first", **name, **engine, **MASTER)
-    west("create_db_cluster", DBClusterIdentifier="second", **name, **engine)
+    second = {"DBClusterIdentifier": "second", **name, **engine}
+    assert "The primary is not encrypted" in west.refusal("create_db_cluster", **second, StorageEncrypted=True)
+    west("create_db_cluster", **second)
     west.wait_for_cluster("second")
     for region, cluster in ((east, "first"), (west, "second")):
         region.add_instance(cluster, engine)

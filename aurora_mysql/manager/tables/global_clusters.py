@@ -35,6 +35,7 @@ class MemberFacts(TypedDict):
     arn: str
     endpoint: str
     engine_version: str
+    is_seeding: bool
     forwards_writes: bool
 
 
@@ -54,6 +55,10 @@ class GlobalMember(TypedDict):
 
 def is_removed(member: GlobalMember) -> bool:
     return member["removals"] % 2 == 1
+
+
+def mark_removed(member: GlobalMember, now_s: float) -> None:
+    member["removals"], member["removed_s"] = member["removals"] | 1, now_s
 
 
 class GlobalRecord(TypedDict):
@@ -78,7 +83,7 @@ class Membership(TypedDict):
     id: str
     #: The name of its region in its own map of the regions.
     cluster_region: str
-    #: The home cluster's names of the regions that have other members. `aurora-mysql status` reads this.
+    #: The home cluster's names of the regions in which other members have the data. `aurora-mysql status` reads this.
     home_regions: list[str]
     #: It is a secondary that has not yet got its first copy of the data.
     is_seeding: bool

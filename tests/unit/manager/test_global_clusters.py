@@ -16,6 +16,7 @@ from aurora_mysql.manager.services.global_clusters.plan import Kind, Step, choos
 from aurora_mysql.manager.services.global_clusters.views import find_primary
 from aurora_mysql.manager.services.rds.authority import create_identity
 from aurora_mysql.manager.services.rds.dns_names import find_naming, list_named_endpoints
+from aurora_mysql.manager.services.rds.reconciler.machines.adoption import leave_global_cluster
 from aurora_mysql.network.region_map import PrimaryTerm, Region, RegionMap
 from tests.support.local_api import NEW_CLUSTER, open_api
 
@@ -23,7 +24,7 @@ SHOP = {"DBClusterIdentifier": "shop"}
 
 
 def make_member(region, joined_s=1, **changes):
-    facts = {"region": region, "home_region": region, "cluster_region": region}
+    facts = {"region": region, "home_region": region, "cluster_region": region, "is_seeding": False}
     member = {"facts": facts, "version": 1, "removals": 0, "joined_s": joined_s, "removed_s": 0, "origin": "east"}
     return member | changes
 
@@ -109,7 +110,7 @@ def plan(own, *, removed=(), left=(), states=None, lsn=9, **membership):
         ("west", {"generation": 0}, Step(Kind.NOTE_TERM)),
         ("west", {"is_seeding": True}, Step(Kind.NOTE_SEEDED)),
         ("west", {"is_seeding": True, "lsn": 0}, None),
-        ("west", {"is_seeding": True, "states": ("writing", "seeding")}, None),
+        ("west", {"is_seeding": True, "states": ("unreachable", "waiting")}, Step(Kind.NOTE_SEEDED)),
         ("west", {"is_seeding": True, "lsn": 0, "removed": ["west"]}, Step(Kind.FINISH_LEAVING)),
         ("east", {"removed": ["west"]}, Step(Kind.REMOVE_REGION, "west")),
         ("west", {"removed": ["west"]}, Step(Kind.REMOVE_REGION, "west")),
@@ -182,6 +183,23 @@ def test_a_member_with_a_secondary_is_protected(api):
     ):
         with pytest.raises(ApiError, match=problem):
             api.call(f"rds:{action}", **SHOP, **params)
+
+
+def test_a_secondary_counts_as_a_copy_only_once_it_has_the_data(api, monkeypatch):
+    join(api, west=make_member("west", 2))
+    monkeypatch.setattr(records, "collect_facts", lambda *_: make_member("east")["facts"])
+    document = copy.deepcopy(api.manager.document)
+    for is_seeding in (True, False):
+        document[records.GLOBAL_CLUSTERS]["id"]["members"]["west"]["facts"]["is_seeding"] = is_seeding
+        records.update_members(api.manager, document)
+        assert records.list_unreplicated(document) == ["shop"] * is_seeding
+
+
+def test_a_recovered_primary_leaves_its_global_cluster(api):
+    join(api, west=make_member("west", 2))
+    api.edit_state(lambda document: leave_global_cluster(document, document[CLUSTERS]["shop"]))
+    assert list(list_members(api.manager.document[records.GLOBAL_CLUSTERS]["id"])) == ["west"]
+    api.call("rds:DeleteDBCluster", **SHOP, SkipFinalSnapshot=True)
 
 
 def test_deleting_the_only_member_empties_the_global_cluster(api):

@@ -16,7 +16,7 @@ from aurora_mysql.manager.services.global_clusters.descriptions import add_clust
 from aurora_mysql.manager.services.global_clusters.exchange import keep_exchanging, survey_regions
 from aurora_mysql.manager.services.global_clusters.headless import adjust_hidden_instance
 from aurora_mysql.manager.services.global_clusters.joining import IDENTIFIER
-from aurora_mysql.manager.services.global_clusters.merging import list_existing, list_members, mark_removed
+from aurora_mysql.manager.services.global_clusters.merging import list_existing, list_members
 from aurora_mysql.manager.services.global_clusters.reconciler import reconcile_members
 from aurora_mysql.manager.services.global_clusters.records import GLOBAL_CLUSTERS, INVALID_CLUSTER_STATE, INVALID_STATE
 from aurora_mysql.manager.services.global_clusters.takeovers import REQUEST_TAKEOVER, TakeoverRequest
@@ -35,7 +35,7 @@ from aurora_mysql.manager.services.rds.new_cluster import MAX_CLUSTERS, require_
 from aurora_mysql.manager.services.rds.records import find_cluster
 from aurora_mysql.manager.services.rds.tags import add_initial_tags
 from aurora_mysql.manager.tables.document import Document, list_fields, select_fields
-from aurora_mysql.manager.tables.global_clusters import GlobalOptions, GlobalRecord, GlobalSettings
+from aurora_mysql.manager.tables.global_clusters import GlobalOptions, GlobalRecord, GlobalSettings, mark_removed
 from aurora_mysql.util.formats import Format
 
 SERVICE = Service("rds", tasks=[keep_exchanging, reconcile_members])
@@ -241,7 +241,8 @@ async def change_primary(call: Call) -> Params:
     if target not in views:
         raise ApiError(INVALID_CLUSTER_STATE, f"The manager of {facts['region']}, the target's region, doesn't answer.")
     from_arn = "" if primary is None else record["members"][primary]["facts"]["arn"]
-    request: TakeoverRequest = {"target": target, "from_arn": from_arn, "allows_loss": allows_loss}
+    asked_s = views[target]["time_s"]
+    request: TakeoverRequest = {"target": target, "asked_s": asked_s, "from_arn": from_arn, "allows_loss": allows_loss}
     try:
         views[target]["takeover"] = await REQUEST_TAKEOVER.ask(manager, facts["home_region"], request)
     except ControlError as error:

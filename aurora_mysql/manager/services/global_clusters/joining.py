@@ -116,10 +116,10 @@ async def prepare_creation(call: Call) -> hooks.Creation | None:
         shared = await _DESCRIBE_SHARED.ask(manager, home_region, primary)
     except ControlError as error:
         raise ApiError(INVALID_STATE, f"A new secondary needs the primary's region: {error}.") from None
-    return hooks.Creation(_inherit(params, dict(shared)), SECONDARY)
+    return hooks.Creation(_inherit(params, dict(shared), is_secondary=True), SECONDARY)
 
 
-def _inherit(params: Params, shared: Params) -> Params:
+def _inherit(params: Params, shared: Params, *, is_secondary: bool = False) -> Params:
     engine, version = shared["Engine"], params.get("EngineVersion") or shared["EngineVersion"]
     if params["Engine"] != engine:
         raise ApiError(_INVALID_COMBINATION, f"Engine must be that of the global cluster, {engine}.")
@@ -128,6 +128,12 @@ def _inherit(params: Params, shared: Params) -> Params:
         raise ApiError(_INVALID_COMBINATION, message)
     if shared.get("StorageEncrypted") and params.get("StorageEncrypted") is False:
         raise ApiError(_INVALID_COMBINATION, "The global cluster is encrypted, so StorageEncrypted must be true.")
+    if (
+        is_secondary
+        and not shared.get("StorageEncrypted")
+        and (params.get("StorageEncrypted") or params.get("KmsKeyId"))
+    ):
+        raise ApiError(_INVALID_COMBINATION, "The primary is not encrypted, so a secondary can't be either.")
     kept = {name: value for name, value in shared.items() if name not in (*_NOT_INHERITED, "DeletionProtection")}
     return kept | {name: value for name, value in params.items() if value != ""}
 
@@ -176,8 +182,8 @@ async def found_secondary(manager: Manager, cluster: ClusterRef, source: Source)
 def _create_directory(directory: DataDir, key: str, admission: Admission) -> None:
     if not admission.founds_region:
         raise ControlError("the primary still lists an earlier attempt to create this cluster")
-    if admission.response["founding"]["key"] and not key:
-        raise ConfigError("the primary is encrypted, and this cluster is not")
+    if bool(admission.response["founding"]["key"]) != bool(key):
+        raise ConfigError("only one of this cluster and its primary is encrypted")
     create_empty(directory, "", key)
     state = directory.load()
     install_region(directory, state, unlock_cluster(directory, state, key=key), admission)

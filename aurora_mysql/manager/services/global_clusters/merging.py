@@ -6,7 +6,7 @@ import copy
 from collections.abc import Mapping
 
 from aurora_mysql.manager.services.rds.names import add_suffix
-from aurora_mysql.manager.tables.global_clusters import GlobalMember, GlobalRecord, is_removed
+from aurora_mysql.manager.tables.global_clusters import GlobalMember, GlobalRecord, is_removed, mark_removed
 
 #: Deleted global clusters and removed members stay in the table, for the regions that have yet to learn of them.
 #: With these limits, the table fits into one control message.
@@ -14,10 +14,6 @@ MAX_DELETED, MAX_REMOVED = 40, 12
 
 #: By resource id.
 type Table = dict[str, GlobalRecord]
-
-
-def mark_removed(member: GlobalMember, now_s: float) -> None:
-    member["removals"], member["removed_s"] = member["removals"] | 1, now_s
 
 
 def list_members(record: GlobalRecord) -> dict[str, GlobalMember]:

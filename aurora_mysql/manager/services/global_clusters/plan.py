@@ -42,8 +42,7 @@ def choose_step(
     is_leaving = record is None or resource_id not in list_members(record)
     if membership["is_seeding"]:
         row = rows.get(membership["cluster_region"])
-        has_data = row is not None and row["state"] == "following" and row["lag_ms"] is not None and bool(row["lsn"])
-        if has_data and cluster["machines"]["is_spread"]:
+        if row is not None and row["lag_ms"] is not None and row["lsn"]:  # even if the primary is lost by now
             return Step(Kind.NOTE_SEEDED)
         return Step(Kind.FINISH_LEAVING) if is_leaving else None
     if regions is None:  # the cluster has never had another region, unless this machine has yet to join it

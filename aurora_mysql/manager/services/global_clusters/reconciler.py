@@ -12,7 +12,6 @@ from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.services.global_clusters import records
 from aurora_mysql.manager.services.global_clusters.headless import adjust_hidden_instance, is_adjustment_due
-from aurora_mysql.manager.services.global_clusters.merging import mark_removed
 from aurora_mysql.manager.services.global_clusters.plan import Kind, Step, choose_step
 from aurora_mysql.manager.services.global_clusters.takeovers import take_over
 from aurora_mysql.manager.services.global_clusters.views import fetch_regions
@@ -21,7 +20,7 @@ from aurora_mysql.manager.services.rds.records import find_by_resource_id
 from aurora_mysql.manager.services.rds.secondaries import read_regions
 from aurora_mysql.manager.tables.clusters import ClusterRecord
 from aurora_mysql.manager.tables.document import Document
-from aurora_mysql.manager.tables.global_clusters import is_removed
+from aurora_mysql.manager.tables.global_clusters import is_removed, mark_removed
 from aurora_mysql.network.region_map import RegionMap
 from aurora_mysql.util.timers import compute_aligned_delay_s
 
@@ -118,7 +117,7 @@ def _record_step(document: Document, own: ClusterRecord, kind: Kind, regions: Re
     members = {} if record is None else record["members"]
     member = members.get(own["attributes"]["DbClusterResourceId"])
     if kind == Kind.NOTE_SEEDED:
-        membership["is_seeding"] = False
+        membership["is_seeding"], own["machines"]["is_restored"] = False, True  # so the volume is never discarded
         records.report(document, own, "The secondary has the primary's data, and follows it", "creation")
     elif kind == Kind.NOTE_TERM and regions is not None:
         if membership.get("generation", regions.term.generation) != regions.term.generation:

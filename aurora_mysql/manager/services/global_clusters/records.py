@@ -87,6 +87,7 @@ def collect_facts(manager: Manager, cluster: ClusterRecord) -> MemberFacts:
         "arn": attributes["DBClusterArn"],
         "endpoint": choose_host(manager, Kind.WRITER, attributes["DBClusterIdentifier"], attributes["Endpoint"]),
         "engine_version": attributes["EngineVersion"],
+        "is_seeding": membership["is_seeding"],
         "forwards_writes": membership["forwards_writes"],
     }
 
@@ -100,7 +101,8 @@ def update_members(manager: Manager, document: Document) -> None:
         if member["facts"] != (facts := collect_facts(manager, cluster)):
             member["facts"], member["version"] = facts, member["version"] + 1
         others = (one for key, one in list_members(record).items() if key != resource_id and not is_removed(member))
-        cluster["global_cluster"]["home_regions"] = sorted(one["facts"]["home_region"] for one in others)
+        seeded = (one["facts"]["home_region"] for one in others if not one["facts"]["is_seeding"])
+        cluster["global_cluster"]["home_regions"] = sorted(seeded)
 
 
 @asynccontextmanager

@@ -10,7 +10,6 @@ from aurora_mysql.manager.services.blue_green.records import find_active
 from aurora_mysql.manager.services.global_clusters import records
 from aurora_mysql.manager.services.global_clusters.headless import adjust_hidden_instance
 from aurora_mysql.manager.services.global_clusters.joining import join_new_cluster
-from aurora_mysql.manager.services.global_clusters.merging import mark_removed
 from aurora_mysql.manager.services.global_clusters.records import INVALID_CLUSTER_STATE
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.engines import MYSQL, get_family
@@ -18,6 +17,7 @@ from aurora_mysql.manager.services.rds.records import require_status
 from aurora_mysql.manager.services.rds.secondaries import is_secondary
 from aurora_mysql.manager.tables.clusters import ClusterRecord
 from aurora_mysql.manager.tables.document import Document
+from aurora_mysql.manager.tables.global_clusters import mark_removed
 
 FORWARDING = "EnableGlobalWriteForwarding"
 _INVALID_COMBINATION = "InvalidParameterCombination"

@@ -24,14 +24,17 @@ from aurora_mysql.manager.tables.global_clusters import Takeover
 
 #: A refusal, such as that of a region that is electing its leader, is tried again until this long after the request.
 _RETRY_FOR_S = 30.0
+#: After a longer delay, the caller may have given up, and decided against the request.
+_MAX_DELAY_S = 15.0
 _REQUEST_TIMEOUT_S, _WRITER_WAIT_S = 700.0, 60.0
 _RETRY_S, _POLL_S = 1.0, 0.1
 
 
 class TakeoverRequest(TypedDict):
-    """`target` is a resource id."""
+    """`target` is a resource id, and `asked_s` the time of its view, by its own manager's clock."""
 
     target: str
+    asked_s: float
     from_arn: str
     allows_loss: bool
 
@@ -59,6 +62,8 @@ async def _record_request(manager: Manager, request: TakeoverRequest) -> Takeove
             raise ApiError(INVALID_CLUSTER_STATE, f"DBCluster {name} has just left the global cluster.")
         if "takeover" in own["global_cluster"]:
             raise ApiError(INVALID_STATE, f"DBCluster {name} is already becoming the primary.")
+        if time.time() > request["asked_s"] + _MAX_DELAY_S:
+            raise ApiError("ServiceUnavailable", "The request has reached its target too late.", status=503)
         takeover = own["global_cluster"]["takeover"] = {
             "from_arn": request["from_arn"],
             "allows_loss": request["allows_loss"],

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import time
 from collections.abc import Mapping
 from typing import TypedDict
 
@@ -28,8 +29,10 @@ class MemberView(TypedDict):
     Attributes:
         term: the fields of the newest `PrimaryTerm`; None for a secondary that has not been admitted yet.
         states: the state of each region; empty if the member's supervisor doesn't answer.
+        time_s: the clock of its manager.
     """
 
+    time_s: float
     term: tuple[int, int, str] | None
     states: dict[str, str]
     takeover: Takeover | None
@@ -51,7 +54,7 @@ async def fetch_regions(cluster: ClusterRef) -> RegionsStatus | None:
 async def fetch_view(manager: Manager, cluster: ClusterRef) -> MemberView:
     record = manager.document[CLUSTERS][cluster.identifier]
     membership = record["global_cluster"]
-    view: MemberView = {"term": None, "states": {}, "takeover": membership.get("takeover")}
+    view: MemberView = {"time_s": time.time(), "term": None, "states": {}, "takeover": membership.get("takeover")}
     if (regions := read_regions(cluster)) is not None:
         view["term"], status = regions.term, await fetch_regions(cluster)
         view["states"] = {} if status is None else {one["name"]: one["state"] for one in status["list"]}

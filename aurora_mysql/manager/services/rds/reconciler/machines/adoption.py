@@ -7,7 +7,9 @@ if the old volume can't have a writer, because that writer's commits would be lo
 from __future__ import annotations
 
 import asyncio
+import time
 from enum import Enum, auto
+from functools import partial
 
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
@@ -17,13 +19,18 @@ from aurora_mysql.manager.services.rds.events import record_event
 from aurora_mysql.manager.services.rds.reconciler.machines.parts import ZoneCounts, count_zones
 from aurora_mysql.manager.services.rds.reconciler.machines.plan import list_kept
 from aurora_mysql.manager.services.rds.records import find_by_resource_id, list_instances
+from aurora_mysql.manager.services.rds.secondaries import read_regions
 from aurora_mysql.manager.tables.clusters import ClusterRecord, InstanceRecord
+from aurora_mysql.manager.tables.document import Document
+from aurora_mysql.manager.tables.global_clusters import mark_removed
 from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.network.roster import ZONE_QUORUM, Roster
 
 #: The arguments are a resource id, the old and the new cluster id, and the machine that has the new volume. Only the
 #: leader answers True.
 _ADOPT = MachineRequest[tuple[str, str, str, str], bool]("adopt_recovered")
+#: The same for the primary of a global cluster, which the recovery has separated from its secondaries.
+_ADOPT_SEPARATED = MachineRequest[tuple[str, str, str, str], bool]("adopt_separated")
 _RETRY_S = 2.0
 
 
@@ -53,7 +60,10 @@ async def offer(manager: Manager, cluster: ClusterRef, old_id: str) -> bool:
     if verdict is Verdict.REFUSE:
         return False
     arguments = cluster.resource_id, old_id, cluster.directory.load().cluster_id, home.name
-    if verdict is Verdict.ADOPT and any(await _ADOPT.ask_all(manager, arguments)):
+    record = manager.document[CLUSTERS].get(cluster.identifier)
+    had_regions = record is not None and "database_id" in record.get("global_cluster", ())
+    request = _ADOPT_SEPARATED if had_regions and read_regions(cluster) is None else _ADOPT
+    if verdict is Verdict.ADOPT and any(await request.ask_all(manager, arguments)):
         return True
     await asyncio.sleep(_RETRY_S)
     raise ControlError("it is recovered, and waits for a leading manager and for the other machines' answers")
@@ -83,7 +93,14 @@ def displace_instances(instances: list[InstanceRecord], machine: str | None) -> 
             record["machine"], record["is_displaced"] = None, True
 
 
-async def _adopt(manager: Manager, arguments: tuple[str, str, str, str]) -> bool:
+def leave_global_cluster(document: Document, record: ClusterRecord) -> None:
+    if (membership := record.pop("global_cluster", None)) is not None:
+        shared = document["rds.global_clusters"].get(membership["id"])
+        if shared is not None and (member := shared["members"].get(record["attributes"]["DbClusterResourceId"])):
+            mark_removed(member, time.time())
+
+
+async def _adopt(manager: Manager, arguments: tuple[str, str, str, str], *, is_separated: bool = False) -> bool:
     resource_id, old_id, new_id, machine = arguments
     if manager.forward is not None:
         return False
@@ -100,6 +117,9 @@ async def _adopt(manager: Manager, arguments: tuple[str, str, str, str]) -> bool
         message = f"DB cluster recovered from the data on {machine}, with the new cluster id {new_id}"
         if (bucket := record.get("bucket")) is not None:
             message += f". Its earlier backups stay in {bucket['url']}"
+        if is_separated:
+            leave_global_cluster(document, record)
+            message += ". It has left its global cluster"
         leave_bucket(record)
         displace_instances(list_instances(document, cluster.identifier), machine)
         record_event(document, "db-cluster", cluster.identifier, ["notification"], message)
@@ -108,3 +128,4 @@ async def _adopt(manager: Manager, arguments: tuple[str, str, str, str]) -> bool
 
 def register_requests(service: Service) -> None:
     _ADOPT.register(service, _adopt)
+    _ADOPT_SEPARATED.register(service, partial(_adopt, is_separated=True))
