@@ -83,7 +83,7 @@ def test_scaling_under_a_fast_clock_starts_no_endless_cooldown(monkeypatch):
     cluster = {"attributes": {"Status": "available"}}
     document = {scaler.TARGETS: {"shop": target}, CLUSTERS: {"shop": cluster}, scaler.ACTIVITIES: {}}
     writer = {"attributes": {"DBInstanceIdentifier": "one", "DBInstanceStatus": "available"}}
-    monkeypatch.setattr(scaler, "list_instances", lambda *_: [writer])
+    monkeypatch.setattr(scaler, "list_visible_instances", lambda *_: [writer])
     monkeypatch.setattr(scaler, "read_rules", Mock())
     monkeypatch.setattr(scaler, "decide", decide := Mock(return_value=None))
     cluster_scaler = scaler.ClusterScaler(Mock(document=document), "shop")

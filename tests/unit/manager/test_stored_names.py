@@ -35,7 +35,7 @@ def test_tables_and_fields_keep_their_names():
 def test_requests_between_managers_keep_their_names():
     names = {name for service in SERVICES for name in service.machine_requests}
     snapshots = {"snapshot_holds", "snapshot_list", "snapshot_read"}
-    recovery = {"adopt_recovered", "count_zones", "move_instance"}
+    recovery = {"adopt_recovered", "adopt_separated", "count_zones", "move_instance"}
     assert recovery <= names
     names -= recovery
     reports = {"list_set_aside", "list_pending_parameters"}

@@ -45,11 +45,11 @@ WIRE_NAMES = {
         found(address,name,zone,region) is_ready()
         api_clusters(resource_id) observe_clusters(resource_ids) instance_status(id) link_port()""",
     MachinesRpc: """machines() invite(valid_s) revoke(digest) machine_remove(name) regions() region_switch(region)
-        region_promote(force) region_remove(region) cluster_parts()""",
+        region_promote(force) region_remove(region) ask_region(region,text) cluster_parts()""",
     PeerRpc: """report(version,revision) checkpoint(needs_proof) take_over(instance,after) keep_password(text)
         join(request) answer_peer(signed) admit_peer(request) list_api_clusters(address) list_cluster_parts()
         exchange_regions(regions) switch_region(region,is_forwarded)""",
-    RegionRpc: "exchange(regions) switch(region,is_forwarded) admit(request)",
+    RegionRpc: "exchange(regions) switch(region,is_forwarded) admit(request) ask_manager(text)",
 }
 
 
