@@ -156,7 +156,7 @@ class _ClusterUpgrade:
     def run(self, status: StatusDocument) -> None:
         """Replace the cluster's processes. Raises AuroraError or OSError."""
         directory = self.cluster.directory
-        with lock_file(directory.run / "upgrade.lock", "another `aurora-mysql upgrade` is upgrading this cluster"):
+        with lock_file(directory.upgrade_lock_path, "another `aurora-mysql upgrade` is upgrading this cluster"):
             if _get_pause_state(status) == "paused":
                 # Its one process starts all others from the installed release. The cluster then pauses again by itself.
                 self._check_releases(self._wait_for_plan())

@@ -68,6 +68,7 @@ class ReportDocument(TypedDict, total=False):
     writer_reaches: Sequence[str] | None
     is_deleted: bool
     manager_problems: Sequence[str]
+    is_upgrading: bool
     roster: RosterDocument
     regions: RegionMapDocument
     revision: int
@@ -107,6 +108,7 @@ class Report:
         writer_reaches: the machines whose storage service its writer reaches; None without one that reports this.
         is_deleted: its data directory was deleted, so this is its last report.
         manager_problems: see state/manager_problems.py.
+        is_upgrading: `aurora-mysql upgrade` runs there. It is set only while a second region awaits its conversion.
     """
 
     version: tuple[int, int, int]
@@ -133,6 +135,7 @@ class Report:
     writer_reaches: tuple[str, ...] | None = None
     is_deleted: bool = False
     manager_problems: tuple[str, ...] = ()
+    is_upgrading: bool = False
 
     @property
     def formats(self) -> MachineFormats:
@@ -201,6 +204,7 @@ class Report:
             "writer_reaches": self.writer_reaches,
             "is_deleted": self.is_deleted,
             "manager_problems": self.manager_problems,
+            "is_upgrading": self.is_upgrading,
         }
 
     @classmethod

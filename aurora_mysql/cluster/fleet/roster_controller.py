@@ -116,7 +116,10 @@ class RosterController:
         is_ready = (
             names and Format.REGIONS in self._group.state.formats.active and roster.is_settled and self.is_placed()
         )
-        return names if is_ready and not self._is_still_needed(set(names)) else []
+        if not is_ready or self._is_still_needed(set(names)):
+            return []
+        # The conversion restarts those machines, which would fail an `upgrade` that waits for one of their processes.
+        return [] if any(report.is_upgrading for report in self._fleet.view().reports.values()) else names
 
     def _is_still_needed(self, machines: set[str]) -> bool:
         """Return whether a cluster of the API still has one of the machines. A removal would stop its copies there."""

@@ -220,6 +220,7 @@ class FleetState:
             None if writer is None or "reaches" not in writer.heartbeat else tuple(writer.heartbeat["reaches"]),
             is_deleted=self.is_deleted,
             manager_problems=self._manager_problems,
+            is_upgrading=bool(self.node_dir.roster.list_unconverted()) and self._directory.is_upgrading(),
         )
 
     def _reaches(self, name: str, peer: Peer) -> bool:

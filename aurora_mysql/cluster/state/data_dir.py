@@ -155,6 +155,19 @@ class DataDir:
     def query_logs(self, instance_id: str) -> Path:
         return self.logs / instance_id
 
+    @property
+    def upgrade_lock_path(self) -> Path:
+        return self.run / "upgrade.lock"
+
+    def is_upgrading(self) -> bool:
+        """Return whether an `upgrade` command holds its lock."""
+        try:
+            with self.upgrade_lock_path.open() as file:
+                fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        except OSError as error:  # the file exists only after the first upgrade
+            return isinstance(error, BlockingIOError)
+        return False
+
     def log(self, name: str) -> Path:
         """Return the path of a process's log file."""
         return self.logs / f"{name}.log"
