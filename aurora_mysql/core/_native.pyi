@@ -768,7 +768,7 @@ class PreparedText:
 
 @final
 class StatementCache:
-    def __init__(self) -> None: ...
+    def __init__(self, has_ansi_quotes: bool = False) -> None: ...
     def add_postgresql(self, sql: str, types: Sequence[int], statement: Statement) -> None: ...
     def open_prepared(self, sql: bytes, context: bytes) -> PreparedText:
         """Return the cache's object for a text that was prepared in the database and sql_mode that `context` names."""
@@ -1470,6 +1470,9 @@ class StatementIdentity:
         """Call `function` while this is the thread's running statement."""
     def find_refusal_s(self) -> int | None:
         """Return for how many more seconds the statement is refused, if it is."""
+
+def quote_with_backticks(sql: bytes, has_backslash_escapes: bool) -> bytes:
+    """Replace the double quotes around names with backticks."""
 
 def split_literals(sql: str) -> tuple[tuple[str, ...], list[Any], bool] | None:
     """Return the fields of `Cut`, or None if the text must be tokenized."""

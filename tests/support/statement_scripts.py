@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Sequence
 from typing import Any
 
 from aurora_mysql.errors import MySQLError
-from aurora_mysql.sql.caches.text_cache import cut
+from aurora_mysql.sql.caches.text_cache import cut_in_mode
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.executor.executor import Executor
@@ -20,7 +20,7 @@ Script = Sequence[tuple[str, Any]]
 
 async def run_text(executor: Executor, ctx: SessionContext, sql: str) -> AsyncIterator[Result]:
     """Run `sql` as the session layer does, using the text cache for statements seen before."""
-    work = executor.try_run_cached(ctx, sql, cut(sql))
+    work = executor.try_run_cached(ctx, sql, cut_in_mode(sql, ctx.settings))
     if work is not None:
         yield await work
         return

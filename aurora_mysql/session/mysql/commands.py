@@ -26,7 +26,7 @@ from aurora_mysql.session.mysql.reply_recorder import record_command, record_sta
 from aurora_mysql.session.mysql.responses import ResponseWriter
 from aurora_mysql.session.mysql.session_setup import apply_charset
 from aurora_mysql.session.mysql.shared_statements import SharedStatements
-from aurora_mysql.sql.caches.text_cache import cut
+from aurora_mysql.sql.caches.text_cache import cut_in_mode
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.quarantine import identify, refuse_if_quarantined
 from aurora_mysql.sql.parse.text_patterns import Cut
@@ -138,7 +138,7 @@ class CommandHandler:
             return
         # Some clients include the C string's terminating NUL in the SQL text.
         sql = self.client.decode(payload[1:].rstrip(b"\0"))
-        normalized = cut(sql) if "\\" not in sql or self.client.ctx.settings.backslash_escapes else None
+        normalized = cut_in_mode(sql, self.client.ctx.settings)
         if self.native.try_query(payload, sql, normalized):
             return
         self._begin()

@@ -18,7 +18,7 @@ from aurora_mysql.session.mysql.protocol.wire import Reader
 from aurora_mysql.session.mysql.session_states import ClientResultFormat
 from aurora_mysql.session.mysql.shape_redaction import make_command, redact_shape
 from aurora_mysql.session.mysql.statement_state import Statement
-from aurora_mysql.sql.caches.text_cache import cut
+from aurora_mysql.sql.caches.text_cache import cut_in_mode
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.quarantine import encode_text, identify, refuse_if_quarantined, run_as
 from aurora_mysql.sql.context.session import SessionContext
@@ -156,7 +156,7 @@ async def _plan(session: _Session, sample: Sample) -> bool:
 async def _plan_query(session: _Session, sample: Sample) -> None:
     sql = sample.sql
     encoded = sql.encode(errors="surrogateescape")
-    normalized = cut(sql) if "\\" not in sql or session.ctx.settings.backslash_escapes else None
+    normalized = cut_in_mode(sql, session.ctx.settings)
     lookup = NativeLookup(session)
 
     def try_compile() -> bool:

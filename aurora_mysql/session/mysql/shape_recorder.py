@@ -10,6 +10,7 @@ from typing import NamedTuple
 from aurora_mysql.session.mysql.client import Client
 from aurora_mysql.sql.context.settings import SETTING_NAMES
 from aurora_mysql.sql.context.shape_list import MAX_SHAPES, Sample, SessionKind, Shape, hash_pattern, hash_value
+from aurora_mysql.sql.parse.mode_rewrite import normalize_names
 from aurora_mysql.sql.parse.text_patterns import cut_any_length
 from aurora_mysql.sql.statements.transactions.statements import reads_lock
 
@@ -63,7 +64,7 @@ def record_shape(
     sample = Sample(session, sql, bytes(execution), types, sighting.folded_sql is not None)
     shape_id = hash_value((tuple(session), sighting.key))
     shapes.sightings[seen] = shape_id
-    pattern = hash_pattern(ctx.database, sighting.folded_sql or sql)
+    pattern = hash_pattern(ctx.database, sighting.folded_sql or normalize_names(sql, ctx.settings.sql_mode))
     now_s = shapes.clock()
     shape = Shape(shape_id, pattern, sample, now_s, now_s, generation=shapes.generation)
     if is_repeated:

@@ -11,6 +11,7 @@ from aurora_mysql.session.mysql.protocol.binary_encoding import read_parameters
 from aurora_mysql.session.mysql.protocol.wire import Reader, lenenc_bytes
 from aurora_mysql.sql.context.shape_list import Sample, Shape, hash_pattern, hash_value
 from aurora_mysql.sql.native.folded_statements import ClientCommand
+from aurora_mysql.sql.parse.mode_rewrite import normalize_names
 from aurora_mysql.sql.parse.tokens.fillers import Fillers, fill_statement
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.warm_up.needed_strings import NeededStrings
@@ -30,8 +31,9 @@ def redact_shape(shape: Shape, needed: NeededStrings, mode: SqlMode, version: En
     )
     if sample == original:
         return replace(shape, is_redacted=True)
-    folded = make_command(sample).fold(None) if sample.is_folded else None
-    pattern = hash_pattern(sample.session.database, sample.sql if folded is None else folded.sample)
+    sql = normalize_names(sample.sql, mode)
+    folded = make_command(sample._replace(sql=sql)).fold(None) if sample.is_folded else None
+    pattern = hash_pattern(sample.session.database, sql if folded is None else folded.sample)
     values = (sample.types, _get_null_bitmap(sample)) if folded is None else ()
     shape_id = hash_value((tuple(sample.session), pattern, bool(sample.execution), values, needed.variant))
     return replace(shape, id=shape_id, pattern=pattern, sample=sample, is_redacted=True)

@@ -21,6 +21,7 @@ from aurora_mysql.sql.context.statement_record import ROW_STORE, StatementFacts,
 from aurora_mysql.sql.context.statistics.statement_stats import counter_of
 from aurora_mysql.sql.parse.bound_values import to_literals
 from aurora_mysql.sql.parse.fingerprint import make_variant_key
+from aurora_mysql.sql.parse.mode_rewrite import ansi_to_backticks
 from aurora_mysql.sql.parse.portability.window import FormWarning
 from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS, MAX_CACHED_CHARS, Cut, cut_any_length, has_same_literals
 from aurora_mysql.sql.parse.tokens.statement import Statement
@@ -147,6 +148,13 @@ def cut(sql: str) -> Cut | None:
     return None if len(sql) > MAX_CACHED_CHARS else cut_any_length(sql)
 
 
+def cut_in_mode(sql: str, settings: SessionSettings) -> Cut | None:
+    """Like :func:`cut`, for the text of a session with these settings."""
+    if len(sql) > MAX_CACHED_CHARS or (not settings.backslash_escapes and "\\" in sql):
+        return None
+    return cut_any_length(ansi_to_backticks(sql) if settings.ansi_quotes else sql)
+
+
 def nulls_of(lifted: Sequence[Value]) -> tuple[int, ...]:
     """Where a plan's parameters have a NULL."""
     return tuple([at for at, value in enumerate(lifted) if value is None])
@@ -207,7 +215,7 @@ class KnownStatements:
         """Add a text that has just run if normalizing it finds exactly the literals that the parser found."""
         if cached is not None and not (cached.plan.cacheable and cached.follows_text):
             return
-        if (normalized := cut(text.sql)) is None:
+        if (normalized := cut_in_mode(text.sql, text.environment.settings)) is None:
             return
         hex_cells = find_hex_cells(normalized, extracted)
         if not has_same_literals(decode_cells(normalized.literals, hex_cells), extracted):

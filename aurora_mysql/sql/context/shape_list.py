@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from aurora_mysql.sql.parse.mode_rewrite import ansi_to_backticks
 from aurora_mysql.sql.parse.text_patterns import cut_any_length
 
 MAX_SHAPES = 20_000
@@ -100,7 +101,10 @@ def hash_value(value: object) -> bytes:
 
 
 def hash_pattern(database: str, sql: str) -> bytes:
-    """Return the hash of a text without its literals and comments, which its redacted form has too."""
+    """Return the hash of a text without its literals and comments, which its redacted form has too.
+
+    Its names must not be in double quotes, which would count as literals.
+    """
     found = cut_any_length(sql)
     return hash_value((database, _REPLACEABLE.sub(r"\1", sql if found is None else "\0".join(found.key))))
 
@@ -210,12 +214,12 @@ class ShapeList:
     def count_uses(self, shape: Shape, count: int) -> None:
         self._update(shape, shape.uses + count, self.clock())
 
-    def add_native_uses(self, database: str, sql: str, count: int) -> None:
+    def add_native_uses(self, database: str, sql: str, count: int, *, has_ansi_quotes: bool = False) -> None:
         """Remember executions of the core's statement for `sql`, until :meth:`count_native_uses`."""
         for shape in self._candidates.pop((database, sql), ()):
             self._candidate_bytes -= shape.size_bytes
             self.add(shape)
-        self._native_uses[database, sql] += count
+        self._native_uses[database, ansi_to_backticks(sql) if has_ansi_quotes else sql] += count
         if len(self._native_uses) >= _MAX_UNCOUNTED_TEXTS:
             self.count_native_uses()
 

@@ -20,7 +20,7 @@ from aurora_mysql.sql.caches.text_cache import cut
 from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.variables.variable_definitions import VARIABLES, split_scope
-from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
+from aurora_mysql.sql.parse.mode_rewrite import normalize_names, split_in_mode
 from aurora_mysql.sql.parse.statement_kinds import QUERY_TYPES, Trait, list_keywords
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode, parse_sql_mode
 from aurora_mysql.sql.parse.tokens.statement import Statement
@@ -77,7 +77,8 @@ class Classifier:
         if len(sql) > LONG_SQL_THRESHOLD:
             return Access.WRITE if len(sql) > MAX_CLASSIFIED_CHARS else None
         definitions = self._get_definitions(catalog)
-        normalized = cut(sql) if "\\" not in sql and '"' not in sql else None  # sql_mode decides what these mean
+        # The sql_mode decides what a backslash means.
+        normalized = None if "\\" in sql else cut(normalize_names(sql, parse_sql_mode(source.sql_mode)))
         text = sql if normalized is None else normalized.key
         key = (text, source.sql_mode, source.database.lower() in SYSTEM_SCHEMAS)
         access = self._cache.get(key)

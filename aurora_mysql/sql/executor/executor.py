@@ -29,6 +29,7 @@ from aurora_mysql.sql.native.programs.cache import ProgramCache
 from aurora_mysql.sql.native.programs.call_entries import learn_call, learn_prepared_call
 from aurora_mysql.sql.parse.bound_values import bind, convert_numbers
 from aurora_mysql.sql.parse.grammar.statements import check_parameters
+from aurora_mysql.sql.parse.mode_rewrite import normalize_names
 from aurora_mysql.sql.parse.text_patterns import Cut
 from aurora_mysql.sql.parse.tokens.lexer import syntax_error
 from aurora_mysql.sql.parse.tokens.statement import Statement, split
@@ -103,9 +104,9 @@ class Executor:
     async def execute(self, ctx: SessionContext, sql: str) -> AsyncIterator[Result]:
         """Yield one result per statement in `sql`."""
         long = len(sql) > LONG_SQL_THRESHOLD
-        if is_worth_folding(sql):
+        if is_worth_folding(normalized := normalize_names(sql, ctx.settings.sql_mode)):
             read_whole = partial(self.planning.read_statement, ctx, sql, ctx.settings.sql_mode)
-            sample = await try_read_sample(ctx, sql, read_whole, in_thread=long)
+            sample = await try_read_sample(ctx, normalized, read_whole, in_thread=long)
             if sample is not None:
                 yield await self.run(ctx, sample, text=sql)
                 return

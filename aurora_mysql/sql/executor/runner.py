@@ -16,7 +16,7 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error
 from aurora_mysql.sql.caches.cache_budget import CachedPlan
-from aurora_mysql.sql.caches.text_cache import ClientText, KnownStatement, KnownStatements, cut
+from aurora_mysql.sql.caches.text_cache import ClientText, KnownStatement, KnownStatements, cut_in_mode
 from aurora_mysql.sql.context.execution_hints import Hints, applying_hints, read_hints
 from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
 from aurora_mysql.sql.context.services import InstanceServices
@@ -198,7 +198,8 @@ class Runner:
     async def _control_transaction(self, ctx: SessionContext, statement: Statement, text: ClientText | None) -> Result:
         ok = await verbs.run_transaction_control(self._services, ctx, statement)
         if text is not None and not statement.literals:
-            names = found.literals if statement.type in verbs.SAVEPOINT_KEYWORDS and (found := cut(text.sql)) else ()
+            found = cut_in_mode(text.sql, text.environment.settings)
+            names = found.literals if statement.type in verbs.SAVEPOINT_KEYWORDS and found else ()
             self._text_cache.learn_text(self._services, text, statement, None, names)
         return ok
 

@@ -82,7 +82,7 @@ class NativeStatements:
         self._accounts.add_accounts(services.engine.catalog)
         self._values_version = services.engine.irregular_values.version
         self._is_on_writer = services.engine.is_writer
-        self.cache = _native.StatementCache()
+        self.cache = _native.StatementCache(environment.settings.ansi_quotes)
         self.folded = FoldedStatements(planning, self.cache, results, self)
         #: A reason marks a statement that the core can't run.
         self.compiled: dict[Key, _native.Statement | PythonReason] = {}

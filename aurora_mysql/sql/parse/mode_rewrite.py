@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 
 from aurora_mysql.catalog.engine_versions import MYSQL_80, EngineVersion
+from aurora_mysql.core._native import quote_with_backticks
 from aurora_mysql.sql.parse.ddl.pipes import pipes_to_concat
 from aurora_mysql.sql.parse.grammar.operators import CONCATENATION, NUMERIC_OPERATORS
 from aurora_mysql.sql.parse.tokens.digest import KEYWORDS
@@ -18,6 +19,7 @@ from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.parse.tokens.statement import (
     PARAMETERIZED_STATEMENTS,
     Statement,
+    encode_in_slices,
     is_program_creation,
     names_program,
     split,
@@ -62,8 +64,7 @@ def split_in_mode(sql: str, mode: SqlMode, version: EngineVersion = MYSQL_80) ->
 
 
 def _split_and_rewrite(sql: str, mode: SqlMode, version: EngineVersion) -> list[Statement]:
-    if SqlMode.ANSI_QUOTES in mode and '"' in sql:
-        sql = ansi_to_backticks(sql, backslash=SqlMode.NO_BACKSLASH_ESCAPES not in mode)
+    sql = normalize_names(sql, mode)
     statements = split(sql, backslash=SqlMode.NO_BACKSLASH_ESCAPES not in mode, version=version)
     if SqlMode.NO_BACKSLASH_ESCAPES in mode and "\\" in sql:
         statements = [
@@ -95,16 +96,16 @@ def escape_backslashes(sql: str, mode: SqlMode) -> str:
     return _QUOTED_WITHOUT_ESCAPES.sub(lambda m: m[0].replace("\\", "\\\\") if m[0][0] in quotes else m[0], sql)
 
 
+def normalize_names(sql: str, mode: SqlMode) -> str:
+    """Return a text that was written for `mode` with backticks around its quoted names, as the scanners need it."""
+    if SqlMode.ANSI_QUOTES not in mode or '"' not in sql:
+        return sql
+    return ansi_to_backticks(sql, backslash=SqlMode.NO_BACKSLASH_ESCAPES not in mode)
+
+
 def ansi_to_backticks(sql: str, *, backslash: bool = True) -> str:
     """Replace the double quotes around identifiers (ANSI_QUOTES) with backticks."""
-
-    def to_backticks(match: re.Match[str]) -> str:
-        name = match.group("name")
-        if name is None:
-            return match.group()
-        return "`" + name.replace('""', '"').replace("`", "``") + "`"
-
-    return (_QUOTED if backslash else _QUOTED_WITHOUT_ESCAPES).sub(to_backticks, sql)
+    return quote_with_backticks(encode_in_slices(sql, "surrogatepass"), backslash).decode(errors="surrogatepass")
 
 
 def quote_for_mode(text: str, mode: SqlMode, *, quotes_all: bool = True) -> str:

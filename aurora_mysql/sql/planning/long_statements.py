@@ -28,7 +28,7 @@ from aurora_mysql.sql.parse.bound_values import BoundText, bind, try_bind_as_num
 from aurora_mysql.sql.parse.column_names import list_used_params, literal_texts
 from aurora_mysql.sql.parse.fingerprint import list_param_tokens
 from aurora_mysql.sql.parse.insert_rows import CONSTANT_KINDS, spell_operators, try_read_rows
-from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
+from aurora_mysql.sql.parse.mode_rewrite import normalize_names, split_in_mode
 from aurora_mysql.sql.parse.portability.scan import find_form_warnings
 from aurora_mysql.sql.parse.samples import PackedParams, Repetition, Sample
 from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS
@@ -146,7 +146,7 @@ async def try_bind_sample(
     ctx: SessionContext, sql: str, mode: SqlMode, values: Sequence[Value], read_whole: ReadWhole, *, in_thread: bool
 ) -> Statement | None:
     """Return the sample of a prepared statement with these values."""
-    fold = partial(_try_fold_text, ctx, sql, mode, tuple(values), read_whole)
+    fold = partial(_try_fold_text, ctx, normalize_names(sql, mode), mode, tuple(values), read_whole)
     return await asyncio.to_thread(fold) if in_thread else fold()
 
 

@@ -14,6 +14,7 @@ from aurora_mysql.sql.native.commands import look_up_procedure, look_up_programs
 from aurora_mysql.sql.native.programs.call_entries import learn_call, learn_prepared_call
 from aurora_mysql.sql.parse.bound_values import bind, convert_numbers
 from aurora_mysql.sql.parse.grammar.statements import check_parameters
+from aurora_mysql.sql.parse.mode_rewrite import normalize_names
 from aurora_mysql.sql.parse.portability.scan import find_form_warnings
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.planning.long_statements import is_worth_folding, try_read_sample
@@ -29,8 +30,8 @@ async def plan_text(executor: Executor, ctx: SessionContext, sql: str) -> None:
     text = ClientText(sql, planning.environment(ctx))
     read_whole = partial(planning.read_statement, ctx, sql, ctx.settings.sql_mode)
     statement = None
-    if is_worth_folding(sql):
-        statement = await try_read_sample(ctx, sql, read_whole, in_thread=len(sql) > LONG_SQL_THRESHOLD)
+    if is_worth_folding(normalized := normalize_names(sql, ctx.settings.sql_mode)):
+        statement = await try_read_sample(ctx, normalized, read_whole, in_thread=len(sql) > LONG_SQL_THRESHOLD)
     if statement is None:
         statement = await read_whole()
         check_parameters(statement)

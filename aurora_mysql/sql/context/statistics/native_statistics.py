@@ -99,7 +99,7 @@ class NativeStatistics:
     def _count(self, record: NativeRecord, count: int, latency_s: float) -> None:
         tag: StatementTag = record.tag
         *_, database = record.client.client
-        self.shapes.add_native_uses(database, tag.sql, count)
+        self.shapes.add_native_uses(database, tag.sql, count, has_ansi_quotes=tag.facts.shape.ansi_quotes)
         for name in ("Questions", "Aurora_native_statements", tag.counter):
             self.status[name] += count
         self.times.by_kind[kind_of(tag.counter)].add(latency_s, count)

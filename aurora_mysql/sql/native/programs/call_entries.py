@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from aurora_mysql.sql.caches.text_cache import Environment, KnownStatement, KnownStatements, cut, nulls_of
+from aurora_mysql.sql.caches.text_cache import Environment, KnownStatement, KnownStatements, cut_in_mode, nulls_of
 from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.bound_values import list_value_kinds
@@ -19,7 +19,8 @@ _COUNTER = "Com_call_procedure"
 def learn_call(
     ctx: SessionContext, cache: KnownStatements, environment: Environment, source: StatementSource, statement: Statement
 ) -> None:
-    if (found := cut(source.sql)) is None or cache.get(found.key, environment) is not None:
+    found = cut_in_mode(source.sql, environment.settings)
+    if found is None or cache.get(found.key, environment) is not None:
         return
     if has_same_literals(found.literals, [value for _, value in statement.literals.values()]):
         cache.learn(

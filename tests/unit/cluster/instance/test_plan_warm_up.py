@@ -160,6 +160,17 @@ def test_a_reader_refuses_the_writes_that_it_has_compiled(old, new, sql):
         new.repeat(sql)
 
 
+def test_statements_that_differ_in_a_name_in_double_quotes_are_all_planned(old, new):
+    texts = [f'SELECT "{name}" FROM "t" WHERE "v" <> \'secret\' AND "id" = 1' for name in ("v", "at")]
+    options = {"sql_mode": "ANSI_QUOTES"}
+    expected = [old.repeat(sql, 3, **options)[0] for sql in texts]
+    new.learn(old)
+    new.plan()
+    before = new.count("built")
+    assert [new.repeat(sql, 1, **options)[0] for sql in texts] == expected
+    assert new.count("built") == before
+
+
 def test_a_full_plan_cache_gets_no_background_plans(old, new, monkeypatch):
     old.repeat("SELECT v FROM t WHERE id = 1")
     monkeypatch.setattr(CacheBudget, "has_room", False)

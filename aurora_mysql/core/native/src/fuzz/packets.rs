@@ -11,6 +11,7 @@ use crate::transaction::Isolation;
 use crate::values::Value;
 use crate::wire::literals::{KIND_MARK, Query};
 use crate::wire::protocol::{Frame, read_frame, read_parameters, read_types, split_parameters};
+use crate::wire::quoted_names::to_backticks;
 
 const STATEMENTS: &[&str] = &[
     "SELECT 12, 1.50, 'a\\'\\né', \"b\"\"\", 1e-3, 2E+4 FROM `t1` -- c\n;",
@@ -36,6 +37,10 @@ fn literals_of_statements() {
         if let Some(query) = Query::parse(sql) {
             assert_eq!(query.key.iter().filter(|&&byte| byte == KIND_MARK).count(), query.values().len());
             query.values().into_iter().for_each(assert_valid);
+        }
+        for has_escapes in [false, true] {
+            let rewritten = to_backticks(sql, has_escapes);
+            assert_eq!(to_backticks(&rewritten, has_escapes), rewritten);
         }
         if let Some(template) = literals::Template::parse(sql) {
             assert_eq!(template.types.len(), template.values.len());

@@ -21,6 +21,7 @@ use crate::values::{Value, Values, encode_values, is_utf8};
 use crate::wire::literal_kinds::{classify, measure};
 use crate::wire::literals::{KIND_MARK, Query};
 use crate::wire::protocol::read_parameters;
+use crate::wire::quoted_names::to_backticks;
 
 type Split<'py> = (Bound<'py, PyTuple>, Vec<Bound<'py, PyAny>>, bool);
 
@@ -39,6 +40,11 @@ pub fn split_literals<'py>(sql: &Bound<'py, PyString>) -> PyResult<Option<Split<
     Ok(Some((PyTuple::new(py, key)?, values, query.has_unusual_spelling)))
 }
 
+#[pyfunction]
+pub fn quote_with_backticks<'py>(py: Python<'py>, sql: &[u8], has_backslash_escapes: bool) -> Bound<'py, PyBytes> {
+    PyBytes::new(py, &to_backticks(sql, has_backslash_escapes))
+}
+
 /// Returns the fields of `Folded` in `core/types.py`. `execution` has the body and the types of a COM_STMT_EXECUTE.
 #[pyfunction]
 pub fn fold_statement<'py>(
@@ -51,8 +57,8 @@ pub fn fold_statement<'py>(
         Some(None) => return Ok(None),
         bound => bound.flatten(),
     };
-    let arena = Bump::new();
-    let Some(folded) = contain(py, || fold(sql, bound.as_deref(), Limits::SESSION, &arena))? else { return Ok(None) };
+    let (arena, sql) = (Bump::new(), cache.as_ref().map_or(sql.into(), |cache| cache.0.normalize(sql)));
+    let Some(folded) = contain(py, || fold(&sql, bound.as_deref(), Limits::SESSION, &arena))? else { return Ok(None) };
     let convert = |values: &[Value]| values.iter().map(|&value| to_object(py, value)).collect::<PyResult<Vec<_>>>();
     let runs: Vec<_> = folded.runs.iter().map(Run::describe).collect();
     let is_compiled = cache.is_some_and(|cache| cache.0.find_folded(&folded).is_some());

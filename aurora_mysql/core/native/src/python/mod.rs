@@ -93,7 +93,10 @@ mod _native {
         full_text::{TextQuery, Tokenizer},
         index_check::IndexCheck,
         install::{InstalledRecords, Installer},
-        literals::{fold_long_statement, fold_statement, read_plain_parameters, split_literals, unpack_units},
+        literals::{
+            fold_long_statement, fold_statement, quote_with_backticks, read_plain_parameters, split_literals,
+            unpack_units,
+        },
         locks::{Locks, list_lock_modes},
         page_waits::{MissedPages, call_without_waiting},
         plan::{Plan, Program},

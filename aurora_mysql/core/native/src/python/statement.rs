@@ -169,8 +169,8 @@ impl PreparedText {
     }
 }
 
-fn make_text_key(sql: &Bound<PyString>) -> PyResult<Vec<u8>> {
-    let key = encode_sql(sql)?.and_then(|sql| Some(Query::parse(&sql)?.key));
+fn make_text_key(cache: &statement::StatementCache, sql: &Bound<PyString>) -> PyResult<Vec<u8>> {
+    let key = encode_sql(sql)?.and_then(|sql| Some(Query::parse(&cache.normalize(&sql))?.key));
     key.ok_or_else(|| PyValueError::new_err("the text can't be cached"))
 }
 
@@ -180,17 +180,18 @@ pub struct StatementCache(pub Arc<statement::StatementCache>);
 #[pymethods]
 impl StatementCache {
     #[new]
-    fn new() -> Self {
-        Self(Arc::default())
+    #[pyo3(signature = (has_ansi_quotes = false))]
+    fn new(has_ansi_quotes: bool) -> Self {
+        Self(Arc::new(statement::StatementCache { has_ansi_quotes, ..Default::default() }))
     }
 
     fn add(&self, sql: &Bound<PyString>, statement: &Statement) -> PyResult<()> {
-        self.add_variant(make_text_key(sql)?, statement);
+        self.add_variant(make_text_key(&self.0, sql)?, statement);
         Ok(())
     }
 
     fn remove(&self, sql: &Bound<PyString>, statement: &Statement) -> PyResult<()> {
-        self.remove_variant(&make_text_key(sql)?, statement);
+        self.remove_variant(&make_text_key(&self.0, sql)?, statement);
         Ok(())
     }
 

@@ -1,5 +1,6 @@
 //! Finds the statement that serves a command with any number of rows, list items or branches.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -42,6 +43,10 @@ impl Runner {
         if self.settings.status & STATUS_NO_BACKSLASH_ESCAPES != 0 && sql.contains(&b'\\') {
             return None;
         }
+        let sql = match self.settings.cache.normalize(sql) {
+            Cow::Borrowed(sql) => sql,
+            Cow::Owned(sql) => arena.alloc_slice_copy(&sql),
+        };
         let folded = fold(sql, bound, Limits::SESSION, arena)?;
         Some((resumed.or_else(|| self.settings.cache.find_folded(&folded))?, folded.to_parameters(arena)))
     }

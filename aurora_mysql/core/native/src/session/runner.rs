@@ -244,6 +244,10 @@ impl Runner {
             return self.replay(core, &reply, command, out);
         }
         self.select_cache();
+        let text = match command {
+            [COM_QUERY, sql @ ..] => self.settings.cache.normalize(sql),
+            _ => command.get(1..).unwrap_or_default().into(),
+        };
         let (arena, query) = (Bump::new(), OnceCell::new());
         let is_folded = resumed.as_ref().map(|statement| statement.template.max_folded_byte.is_some());
         let found = match command {
@@ -251,7 +255,7 @@ impl Runner {
             _ if is_folded == Some(true) => contain(|| self.find_folded(command, resumed, &arena))?,
             [COM_QUERY, sql @ ..] => contain(|| {
                 let find_exact =
-                    || self.find_by_text(query.get_or_init(|| Query::parse(sql)).as_ref()?, command, resumed);
+                    || self.find_by_text(query.get_or_init(|| Query::parse(&text)).as_ref()?, command, resumed);
                 let find_folded = || self.find_folded(command, None, &arena);
                 if sql.len() > LONG_TEXT_BYTES && is_folded.is_none() {
                     find_folded().or_else(find_exact)
@@ -270,7 +274,7 @@ impl Runner {
         self.admit_routed(&statement)?;
         let values = statement.template.fill(given, &arena);
         let outcome = match &statement.action {
-            Action::Run(plan) => self.execute(core, &statement, plan, (&command[1..], &values), out, waker)?,
+            Action::Run(plan) => self.execute(core, &statement, plan, (&text, &values), out, waker)?,
             &Action::SetAutocommit(value) => {
                 return self.set_autocommit(core, &statement, value, &values, command, out);
             }

@@ -1,5 +1,6 @@
 //! Compiled statements, and the cache in which equivalent sessions find them by their text.
 
+use std::borrow::Cow;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, RwLock, Weak};
 
@@ -12,6 +13,7 @@ use crate::command::mysql::Command;
 use crate::command::postgresql;
 use crate::context::Tag;
 use crate::wire::protocol::append_eof;
+use crate::wire::quoted_names::to_backticks;
 
 /// The most plans of one text. They differ in the values or the kinds of its parameters.
 const MAX_VARIANTS: usize = 32;
@@ -141,4 +143,13 @@ pub struct StatementCache {
     /// A text lasts as long as a session, a preparation or Python holds it.
     pub texts: RwLock<HashMap<Arc<[u8]>, Weak<PreparedText>>>,
     pub preparations: RwLock<HashMap<Vec<u8>, Arc<Preparation>>>,
+    /// Its sessions have ANSI_QUOTES.
+    pub has_ansi_quotes: bool,
+}
+
+impl StatementCache {
+    /// Returns a client's text as the scanners must read it. They never get a backslash that is not an escape.
+    pub fn normalize<'a>(&self, sql: &'a [u8]) -> Cow<'a, [u8]> {
+        if self.has_ansi_quotes { to_backticks(sql, true) } else { sql.into() }
+    }
 }

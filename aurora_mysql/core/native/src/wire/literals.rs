@@ -195,7 +195,6 @@ impl<'a> Query<'a> {
             return (quote == b'\'' && self.try_add_hex(format_hex(&value))).then_some(length);
         }
         self.has_unusual_spelling |= matches!(value, Cow::Owned(_)) || quote == b'"';
-        // With ANSI_QUOTES, double quotes enclose a name.
         self.add(if quote == b'"' { b'q' } else { b's' }, Literal::Text(value));
         Some(length)
     }
@@ -279,7 +278,7 @@ fn continues_name(byte: &u8) -> bool {
 }
 
 /// Returns the length of a comment at the start of `text`, unless it has code or hints.
-fn measure_comment(text: &[u8]) -> Option<usize> {
+pub(super) fn measure_comment(text: &[u8]) -> Option<usize> {
     match text {
         [b'/', b'*', b'!' | b'+', ..] => None,
         [b'/', b'*', rest @ ..] => rest.windows(2).position(|pair| pair == b"*/")?.checked_add(4),

@@ -6,5 +6,6 @@ pub mod machine_tls;
 pub mod msgpack;
 pub mod packet;
 pub mod protocol;
+pub mod quoted_names;
 pub mod socket;
 pub mod tls;
