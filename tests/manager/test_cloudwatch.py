@@ -7,7 +7,7 @@ import time
 import pytest
 from botocore.exceptions import ClientError
 
-from aurora_mysql.manager.services.cloudwatch.definitions import SERVERLESS_UNITS, UNITS
+from aurora_mysql.manager.services.cloudwatch.definitions import GLOBAL_METRICS, SERVERLESS_UNITS, UNITS
 from tests.support.cluster import wait_for
 from tests.support.manager import connect, query
 
@@ -37,9 +37,8 @@ def test_open_connections_are_measured_and_raise_an_alarm(manager, shared_cluste
             every_s=0.2,
         )
     cloudwatch.delete_alarms(AlarmNames=["connections"])
-    wait_for(
-        lambda: list_names() == UNITS.keys() - SERVERLESS_UNITS.keys(), 20, "every metric to be measured", every_s=0.2
-    )
+    wanted = UNITS.keys() - {*SERVERLESS_UNITS, *GLOBAL_METRICS}
+    wait_for(lambda: list_names() == wanted, 20, "every metric to be measured", every_s=0.2)
 
 
 @pytest.mark.parametrize("protocol", ["json", "smithy-rpc-v2-cbor", "query"])

@@ -219,7 +219,9 @@ def test_commits_are_slowed_while_a_tree_has_too_many_runs(tmp_path, monkeypatch
         began_s = time.monotonic()
         await writer.run("UPDATE t SET k = 9 WHERE id < 1500")
         assert time.monotonic() - began_s >= 1500 * throttle.MAX_ROW_S
-        await merge_and_checkpoint(writer)
+        async with asyncio.timeout(120):
+            while writer.file.store.most_runs > 4:  # on a full disk, a merge pauses until a save has freed pages
+                await merge_and_checkpoint(writer)
         await until(lambda: writer.file.most_runs <= 4)
 
     with_run_world(tmp_path, work)
