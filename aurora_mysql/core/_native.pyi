@@ -866,6 +866,7 @@ class Session:
         statement_room: int,
         modes: _Modes = ...,
         may_reset: bool = ...,
+        allows_multi_statements: bool = ...,
     ) -> None:
         """Continue an open transaction, and the ids of prepared statements, of which the core may open some."""
     def take_prepared_changes(self) -> tuple[int, list[tuple[int, Any, bytes | None]]]:
@@ -879,7 +880,7 @@ class Session:
         """Return the fields of `PostgresqlState`. This follows :meth:`leave`."""
     def bind_prepared(self, id: int, text: PreparedText, types: bytes) -> None: ...
     def unbind_prepared(self, id: int) -> None: ...
-    def execute(self, command: bytes, is_replicated_read: bool) -> bytes | None:
+    def execute(self, command: bytes, is_replicated_read: bool, has_more_results: bool = ...) -> bytes | None:
         """Return the response, which is empty if the command waits. Return None if Python must run the command."""
     def try_keep_waiting(self) -> bool:
         """Decline all new commands because the catalog has changed. Return True if a command waits for a lock."""
@@ -1338,9 +1339,18 @@ class Routine:
 
     def __init__(self, flow: ControlFlow, variables: str, zone: bytes | int) -> None: ...
     def add_step(
-        self, position: int, locks: int, step: ProgramStep | None, reads: Sequence[str], values: SessionValues
+        self,
+        position: int,
+        locks: int,
+        step: ProgramStep | None,
+        reads: Sequence[str],
+        values: SessionValues,
+        shape: str | None,
     ) -> bool:
-        """Add a variant for the current types of the user variables `reads`. Return False if only Python can run it."""
+        """Add a variant for the current types of the user variables `reads`. Return False if only Python can run it.
+
+        `shape` has the `ShapeRules` of dynamic SQL as JSON, with which the variant serves texts like the current one.
+        """
     def find_variant(self, position: int, locks: int, values: SessionValues) -> int | None:
         """Return the number of the instruction's variant that serves the session, in the order of their addition."""
 
@@ -1350,11 +1360,19 @@ class SessionValues:
 
     def __init__(self, connection_id: int, user: bytes | None) -> None: ...
     def set(self, name: str, value: object, collation: str | None) -> None: ...
+    def has_values(self, names: Sequence[str]) -> bool:
+        """Return False if only Python has the value of one of these variables."""
     def hide(self, name: str) -> None:
         """Note that only Python has the variable's value."""
     def remove(self, name: str) -> None: ...
-    def take_changes(self) -> list[tuple[str, Any, str | None]]:
-        """Return the name, value and collation of each variable that the core has assigned since the last call."""
+    def set_statement(self, name: str, sql: str, origin: str) -> None: ...
+    def read_literals(self, source: str) -> tuple[list[Any], bool] | None:
+        """Return the literals at a `TextSource`, and whether one has an unusual spelling. None if that is unclear."""
+    def take_changes(self, of_statements: bool = ...) -> list[tuple[str, Any, str | None]]:
+        """Return the name, value and collation of each variable that the core has assigned since the last call.
+
+        A named statement has its origin instead of a collation, or None if it is deallocated.
+        """
 
 @final
 class Links:
@@ -1473,6 +1491,12 @@ class StatementIdentity:
 
 def quote_with_backticks(sql: bytes, has_backslash_escapes: bool) -> bytes:
     """Replace the double quotes around names with backticks."""
+
+def split_command(command: bytes, has_backslash_escapes: bool, has_ansi_quotes: bool) -> tuple[int, int] | None:
+    """Return the end of a COM_QUERY's first statement and the start of the next, if they can run separately."""
+
+def renumber_packets(packets: bytes, sequence: int) -> tuple[bytes, int]:
+    """Number the packets from `sequence` on, and also return the number after them."""
 
 def split_literals(sql: str) -> tuple[tuple[str, ...], list[Any], bool] | None:
     """Return the fields of `Cut`, or None if the text must be tokenized."""

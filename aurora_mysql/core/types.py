@@ -143,6 +143,8 @@ class Template(NamedTuple):
     names: Sequence[ColumnName] = ()
     names_columns: bool = False
     max_folded_byte: int | None = None
+    #: The user variables that the plan reads, and values of the types that it needs.
+    variables: tuple[Sequence[str], SessionValues] | None = None
 
 
 #: The `starts` and `form_count` of a `Run` in `folding/runs.rs`, its number of units, and `is_chain`.
@@ -302,6 +304,8 @@ class Departure(NamedTuple):
     is_broken: bool
     #: The `PythonReason` for which the core has not run the next command, if the core knows one.
     declined: str | None
+    #: For a command with several statements that has begun: the next packet's number, and a command with the rest.
+    continuation: tuple[int, bytes] | None
 
 
 class ProgramOptions(NamedTuple):

@@ -34,7 +34,7 @@ class PacketClient(RawClient):
     def run(self, template: str, values: Sequence[Literal] = (), *, is_binary: bool = False) -> list[bytes]:
         """Run a statement with a question mark for each value."""
         if not is_binary:
-            sql = template.replace("?", "{}").format(*[escape_item(value, "utf8") for value in values])
+            sql = fill_in(template, values)
             return self._read_response(self.command(b"\x03" + sql.encode(errors="surrogateescape")))
         if template not in self._prepared:
             reply = self.command(b"\x16" + template.encode())
@@ -57,10 +57,28 @@ class PacketClient(RawClient):
     def _read_response(self, first: bytes) -> list[bytes]:
         packets = [first]
         if first[0] not in (_OK, _ERROR):
-            packets += [self.read() for _ in range(first[0] + 2)]
+            packets += [self.read() for _ in range(first[0])]
+            # Clients look for the flag only after the rows, and Python doesn't know of further results before that.
+            packets += [split_more_results(self.read())[0], self.read()]
             while packets[-1][0] not in (_END, _ERROR):
                 packets.append(self.read())
-        return packets
+        return packets + self._read_response(self.read()) if split_more_results(packets[-1])[1] else packets
+
+
+def split_more_results(packet: bytes) -> tuple[bytes, bool]:
+    """Return an OK, EOF or error packet without the flag for more results, and whether it has had that flag."""
+    if packet[0] == _ERROR:
+        return packet, False
+    at = 3 if packet[0] == _END else 1
+    for _ in range(2 if packet[0] == _OK else 0):
+        at += {0xFC: 3, 0xFD: 4, 0xFE: 9}.get(packet[at], 1)
+    flag = packet[at] & constants.STATUS_MORE_RESULTS
+    return packet[:at] + bytes([packet[at] - flag]) + packet[at + 1 :], bool(flag)
+
+
+def fill_in(template: str, values: Sequence[Literal]) -> str:
+    texts = [escape_item(value, "utf8") for value in values]
+    return template.replace("?", "{}").format(*texts) if texts else template
 
 
 def _encode_parameters(values: Sequence[Literal]) -> bytes:

@@ -15,6 +15,14 @@ class Output(TypedDict):
     charsets: list[str | None]
 
 
+class UserTarget(TypedDict):
+    name: str
+    collation: str | None
+    digits: int
+    is_json: bool
+    is_decimal: bool
+
+
 class _ProcedureCall(TypedDict):
     arguments: list[tuple[int, bool]]
     is_binary: bool
@@ -26,7 +34,7 @@ class _DescribedAction(TypedDict, total=False):
     Call: _ProcedureCall
 
 
-Action = Literal["Insert", "Update", "Delete", "Fetch"] | _DescribedAction
+Action = Literal["Insert", "Update", "Delete", "Fetch", "Into"] | _DescribedAction
 
 
 class Description(TypedDict):
@@ -34,3 +42,4 @@ class Description(TypedDict):
     max_byte: int
     warnings: int
     action: Action
+    assigns: list[tuple[int, UserTarget]]

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal, NamedTuple, NotRequired, TypedDict
 
-from aurora_mysql.core.programs.commands import Output
+from aurora_mysql.core.programs.commands import Output, UserTarget
 from aurora_mysql.core.programs.writes import Storage
 
 
@@ -86,14 +86,6 @@ class ResultFormat(TypedDict):
 Target = tuple[int, bool]
 
 
-class UserTarget(TypedDict):
-    name: str
-    collation: str | None
-    digits: int
-    is_json: bool
-    is_decimal: bool
-
-
 class RowTargets(NamedTuple):
     """The variables that get a row, each with the position of its column."""
 
@@ -106,6 +98,29 @@ class Arguments(NamedTuple):
     outputs: Sequence[tuple[int, Target]]
 
 
+class TextSource(TypedDict):
+    variable: str
+    using: list[str] | None
+    has_ansi_quotes: bool
+
+
+class ShapeRules(TypedDict):
+    source: TextSource
+    pinned: list[int]
+    sized: list[int]
+
+
+class PreparedText(TypedDict, total=False):
+    Variable: str
+    Constant: str
+
+
+class _Preparation(TypedDict):
+    name: str
+    text: PreparedText
+    origin: str
+
+
 class _ActionWithOperands(TypedDict, total=False):
     Assign: list[Target]
     Into: RowTargets
@@ -113,6 +128,8 @@ class _ActionWithOperands(TypedDict, total=False):
     Open: int
     Send: ResultFormat
     Call: Arguments
+    Prepare: _Preparation
+    Deallocate: str
 
 
 #: What a step does with the results of its commands.

@@ -54,10 +54,10 @@ class CommandRunner:
     def send_deferred(self, outcome: bytes | Exception) -> None:
         """Send a deferred response or error. The next command is processed in a later event loop iteration."""
         connection = self._connection
-        connection.sequence = 1
+        connection.begin_deferred_response()
         try:
             if isinstance(outcome, bytes):
-                connection.write(outcome)
+                connection.write_response(outcome)
             elif isinstance(outcome, MySQLError):
                 connection.send_error(outcome)
             else:

@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Coroutine
 from typing import Protocol, cast
 
-from aurora_mysql.core._native import Session
+from aurora_mysql.core._native import Session, renumber_packets
 from aurora_mysql.core.types import Departure, LinkOptions
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.network.firewall import Firewall
@@ -18,11 +18,12 @@ from aurora_mysql.session.mysql.channel_types import Phase, ProxiedClient
 from aurora_mysql.session.mysql.command_runner import CommandRunner
 from aurora_mysql.session.mysql.commands import CommandHandler
 from aurora_mysql.session.mysql.login import log_in
+from aurora_mysql.session.mysql.multi_statements import Continuation, split_first
 from aurora_mysql.session.mysql.packet_channel import LINGER_S, PacketChannel
 from aurora_mysql.session.mysql.protocol import server_packets
 from aurora_mysql.session.mysql.protocol.client_packets import is_tls_request
 from aurora_mysql.session.mysql.protocol.compression import frame_as_client
-from aurora_mysql.session.mysql.protocol.constants import CLIENT_SSL, SERVER_CAPABILITIES
+from aurora_mysql.session.mysql.protocol.constants import CLIENT_SSL, SERVER_CAPABILITIES, STATUS_MORE_RESULTS
 from aurora_mysql.session.mysql.protocol.wire import frames
 from aurora_mysql.session.mysql.relay import Relay
 from aurora_mysql.session.mysql.server_state import ServerState, SessionLimits
@@ -91,6 +92,10 @@ class Connection(PacketChannel):
         self.handler: CommandHandler | None = None
         self.forwarder: Forwarding | None = None
         self._may_log_in = True
+        #: Set while a command with several statements runs.
+        self._continuation: Continuation | None = None
+        #: The status flag for the running statement's response if another statement follows, and otherwise 0.
+        self.more_results = 0
 
     @property
     def tls_context(self) -> TlsContext | None:
@@ -193,11 +198,60 @@ class Connection(PacketChannel):
             create = self.server.create_forwarder
             if create is not None and not self.server.services.engine.is_writer:
                 self.forwarder = create(self)
-        if self.forwarder is None:
-            self.run_here(payload)
-        else:
+        self._continuation, self.more_results = None, 0
+        if self.forwarder is not None:
             self.leave_core()  # the forwarder needs the state that the last command has left
             self.forwarder.handle_command(payload)
+        elif payload[:1] == b"\x03" and b";" in payload and not self.is_link:
+            self._run_first_statement(payload)
+        else:
+            self.run_here(payload)
+
+    # --- commands with several statements ---
+
+    def _run_first_statement(self, payload: bytes) -> None:
+        assert self.handler is not None
+        statement, rest = split_first(self.handler, payload)
+        if rest or self._continuation is not None:
+            self._continuation = Continuation(payload, rest)
+        self.more_results = STATUS_MORE_RESULTS if rest else 0
+        self.run_here(statement)
+
+    def _schedule_rest(self) -> None:
+        """Stay busy, and run the command's next statement after the other sessions have had their turn."""
+        if (continuation := self._continuation) is not None and continuation.rest and not self.busy:
+            self.busy = True
+            if not continuation.is_scheduled:
+                continuation.is_scheduled = True
+                self.loop.call_soon(self._run_rest, continuation)
+
+    def _run_rest(self, continuation: Continuation) -> None:
+        continuation.is_scheduled, self.busy, handler = False, False, self.handler
+        if handler is None or self.phase == Phase.CLOSED:
+            self.command_done()
+        elif handler.client.ctx.kill_query:
+            self.send_error(mysql_error(ER.QUERY_INTERRUPTED))
+            self.command_done()
+        elif self.write_paused:
+            self.leave_core()  # which assumes that a busy session waits for the core
+            handler.client.runner.start(self.drain())
+        else:
+            self._run_first_statement(continuation.rest)
+        if not self.busy and self.has_pending_input:
+            self.process()
+
+    def write_response(self, packets: bytes) -> None:
+        """Write the complete response of a statement, whose packets are numbered from 1."""
+        if self._continuation is not None:
+            packets, self.sequence = renumber_packets(packets, self.sequence)
+        self.write(packets)
+
+    def begin_deferred_response(self) -> None:
+        """Set the number of the next packet, which is unknown if a worker has read the command."""
+        if self._continuation is None:
+            self.sequence = 1
+
+    # --- the native core ---
 
     @property
     def may_use_core(self) -> bool:
@@ -209,6 +263,7 @@ class Connection(PacketChannel):
         if self.forwarder is not None or (lendable := self.find_lendable_socket()) is None:
             return False
         session.lend_socket(*lendable, link, b"")
+        self._continuation = None
         self.pause_for_lending()
         return True
 
@@ -218,7 +273,14 @@ class Connection(PacketChannel):
         self.busy = left.commit is not None or left.failed is not None
         if transport is None or transport.is_closing() or not (was_lent or was_waiting):
             return
-        self.resume_after_lending(left.unread, left.unsent, is_broken=left.is_broken, was_paused=was_lent)
+        unread = left.unread
+        if left.continuation is not None:
+            self.sequence, rest = left.continuation
+            self._continuation = Continuation(rest, rest)
+        elif self._continuation is not None and unread:  # the core has undone the statement
+            self._continuation.rest, unread = self._continuation.current, b""
+        self._schedule_rest()
+        self.resume_after_lending(unread, left.unsent, is_broken=left.is_broken, was_paused=was_lent)
 
     def leave_core(self) -> None:
         """Take the session and its socket back from the native core, if it is there."""
@@ -244,6 +306,8 @@ class Connection(PacketChannel):
             if handler.native.try_command(payload):
                 if not self.is_link:
                     self._expected = 0  # the core keeps the session's activity
+                    if self.more_results:
+                        self._schedule_rest()
                     return
             elif (answer := handler.dispatch(payload)) is not None:
                 self.write(answer)
@@ -269,6 +333,8 @@ class Connection(PacketChannel):
             self._end_session()
         elif self.phase != Phase.COMMAND or (handler is not None and handler.client.ctx.killed):
             self.close()  # a failed login or a killed session
+        elif self._continuation is not None:
+            self._schedule_rest()
 
     def try_transfer(self, command: bytes | None) -> Coroutine[object, None, None] | None:
         """End the session here and return a coroutine that resumes it in another instance and relays its traffic.
@@ -327,6 +393,8 @@ class Connection(PacketChannel):
 
     def send_error(self, exc: MySQLError) -> None:
         self.note_failure(exc.errno)
+        if self._continuation is not None:  # an error ends the command
+            self._continuation.rest = b""
         super().send_error(exc)
 
     def send_internal_error(self, error: Exception | None = None) -> None:

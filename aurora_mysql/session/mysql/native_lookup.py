@@ -38,9 +38,11 @@ class _Client(Protocol):
     def ctx(self) -> SessionContext: ...
 
 
-def _explain_miss(native: NativeStatements, key: Key, values: Sequence[Value], missed: Key) -> PythonReason | None:
+def _explain_miss(
+    ctx: SessionContext, native: NativeStatements, key: Key, values: Sequence[Value], missed: Key
+) -> PythonReason | None:
     """Return why the text cache lacked the variant `missed` of `key`, or None if running it has added no entry."""
-    if (known := native.find_known(native.refine(key, values))) is None:
+    if (known := native.find_known(native.refine(ctx, key, values))) is None:
         return None
     has_other_literal = missed is not key and known.found is not None and known.found.pinned_params
     return PythonReason.LITERAL if has_other_literal else PythonReason.WARM_UP
@@ -51,7 +53,7 @@ class NativeLookup:
 
     def __init__(self, client: _Client) -> None:
         self._client = client
-        #: The arguments of `_explain_miss`, if the command was looked for in vain.
+        #: The later arguments of `_explain_miss`, if the command was looked for in vain.
         self._uncompiled: tuple[NativeStatements, Key, Sequence[Value], Key] | None = None
         #: The cache and the key of the command's statement, if it was found.
         self._found: tuple[NativeStatements, Key] | None = None
@@ -130,7 +132,7 @@ class NativeLookup:
             ctx.activity.python_reason = PythonReason.PARAMETER
         elif running.errno and (is_uncached or running.command == "Prepare"):
             ctx.activity.python_reason = PythonReason.ERROR_OR_WARNING
-        elif is_uncached and uncompiled is not None and (reason := _explain_miss(*uncompiled)):
+        elif is_uncached and uncompiled is not None and (reason := _explain_miss(ctx, *uncompiled)):
             ctx.activity.python_reason = reason
         elif folded_reason is not None and ctx.activity.python_reason in _UNCACHED:
             ctx.activity.python_reason = folded_reason
@@ -163,7 +165,7 @@ class NativeLookup:
             self._sighting = Sighting(key, is_repeated)
 
     def _find_exact_text(self, native: NativeStatements, sql: str, normalized: Cut) -> PythonReason | None:
-        key = native.refine(normalized.key, normalized.literals)
+        key = native.refine(self._client.ctx, normalized.key, normalized.literals)
         if (compiled := native.compiled.get(key)) is None:
             if isinstance(known := self._find_known(native, key), PythonReason):
                 self._uncompiled = native, normalized.key, normalized.literals, key
@@ -191,7 +193,7 @@ class NativeLookup:
         if (kinds := list_value_kinds(values)) is None:
             return PythonReason.PARAMETER
         text_key = prepared.make_key(kinds)
-        key = native.refine(text_key, prepared.values(values))
+        key = native.refine(self._client.ctx, text_key, prepared.values(values))
         self._note_sighting(key, is_repeated=True)
         if (compiled := native.compiled.get(key)) is None:
             if isinstance(known := self._find_known(native, key), PythonReason):

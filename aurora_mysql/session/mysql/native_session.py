@@ -228,7 +228,7 @@ class NativeSession:
         handle = None if self._transaction is None else self._transaction.handle
         modes = ctx.autocommit, ctx.next_isolation, ctx.next_read_only
         may_reset = not (ctx.user_variables or ctx.prepared_sql) and ctx.lock_owner is None
-        session.enter(handle, prepared.last_id, prepared.count_room(), modes, may_reset)
+        session.enter(handle, prepared.last_id, prepared.count_room(), modes, may_reset, ctx.client.multi_statements)
         self._services.engine.native.clients[session.id] = self
         self.is_in_core, self._inline_commands, ctx.kill_query = True, 0, False
         self._lock_waits = 0
@@ -249,13 +249,13 @@ class NativeSession:
 
     def _try_run(self, payload: bytes) -> bool:
         assert self._session is not None
-        response = self._session.execute(payload, self.is_replicated_read)
+        response = self._session.execute(payload, self.is_replicated_read, self._channel.more_results != 0)
         if response is None:
             self.leave()
             return False
         self._inline_commands += 1
         if response:
-            self._channel.write(response)
+            self._channel.write_response(response)
             self._lend_if_due()
         elif payload[:1] != _CLOSE_COMMAND:
             self._client.runner.defer_response()
@@ -296,6 +296,8 @@ class NativeSession:
         self._lend_if_due()
 
     def _lend_if_due(self) -> None:
+        if self._channel.more_results:
+            return
         commands = self._inline_commands + self._lock_waits * _LOCK_WAIT_WEIGHT
         if commands >= self._lend_after and self.is_in_core and not self._try_lend():
             self._inline_commands = 0
@@ -386,7 +388,7 @@ class NativeSession:
             self._lend_after = min(2 * self._lend_after, _MAX_LEND_AFTER) if is_soon else LEND_AFTER
         self._declined = None if left.declined is None else PythonReason(left.declined)
         is_statement = left.unread[4:5] in _STATEMENT_COMMANDS and not (was_lent and self._channel.is_link)
-        self._skips_next = is_statement
+        self._skips_next = is_statement or bool(left.continuation and left.continuation[1])
         self._channel.take_back(left, was_lent=was_lent)
 
     def _fail_wait(self, errno: int, record: tuple[Any, ...]) -> None:

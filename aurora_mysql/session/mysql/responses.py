@@ -135,7 +135,7 @@ class ResponseWriter:
 
     def end_of_rows(self, extra_status: int, warnings: int) -> bytes:
         """Return the packet that ends the rows or, for older clients, the column definitions."""
-        status = self._executor.status_flags(self.client.ctx) | extra_status
+        status = self._executor.status_flags(self.client.ctx) | extra_status | self._connection.more_results
         return self.frame_packet(server_packets.end_of_rows(status, warnings, deprecate_eof=self.client.deprecate_eof))
 
     def frame_packet(self, payload: bytes) -> bytes:
@@ -157,6 +157,7 @@ class ResponseWriter:
     def _prepare_final_packet(self, result: Result) -> Callable[[int], bytes]:
         """Capture the session's state. Return a function that builds the final packet from MORE_RESULTS or 0."""
         status = self._executor.status_flags(self.client.ctx) | _result_status_flags(result)
+        status |= self._connection.more_results
         if (running := self.client.ctx.statement.running) is not None and not isinstance(result, LocalInfile):
             running.warnings = result.warnings
             running.rows_affected = result.affected_rows if isinstance(result, Ok) else 0

@@ -38,6 +38,8 @@ READS_NEW_VALUE = MetaKey[bool]("reads_new_value")
 STATEFUL_CALL = MetaKey[bool]("stateful_call")
 #: A key in the meta of a user variable: a trigger or INTO may assign it while the statement runs.
 STATEFUL_READ = MetaKey[bool]("stateful_read")
+#: A key in the meta of ``@v := value``: the query only returns the value, which `AssigningQuery` then assigns.
+ASSIGNED_AT_END = MetaKey[bool]("assigned_at_end")
 #: A key in the meta of a placeholder node: the `SuppliedValue` that it stands for.
 OUTER_VALUE = MetaKey[SuppliedValue]("outer_value")
 #: These operators evaluate only some of their operands.

@@ -16,6 +16,7 @@ from aurora_mysql.sql.context.plan import Plan
 from aurora_mysql.sql.context.required_privileges import ContextPrivileges
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.parse.column_names import ColumnNameTemplates, Spelling
+from aurora_mysql.sql.type_rules.literals import VariableTypes
 
 #: The overhead of one entry: its object, and its slots in a cache and in the budget.
 ENTRY_BYTES = 600
@@ -49,6 +50,8 @@ class CachedPlan:
     numeric_placeholders: frozenset[int] = frozenset()
     #: The `repeated_params` of a sample, without the `unread_params`.
     looped_params: frozenset[int] = frozenset()
+    #: The plan serves only these types of user variables, which is why it is not `cacheable` without them.
+    variable_types: VariableTypes = ()
     size_bytes: int = 0
     #: The plan reads a whole table or index. Only `log_queries_not_using_indexes` makes planners find that out.
     scans_table: bool = False
@@ -60,6 +63,10 @@ class CachedPlan:
     services: InstanceServices | None = None
     use_count: int = 0
     next_measured_use: int = _FIRST_MEASURED_USE
+
+    @property
+    def fits_text_cache(self) -> bool:
+        return (self.plan.cacheable or bool(self.variable_types)) and self.follows_text
 
     def note_use(self, memory: CacheBudget) -> None:
         self.is_superseded = False

@@ -1,12 +1,12 @@
 """Finds the cached plan of a statement by its text, without tokenizing it.
 
 The key is the text without its literals. An entry is made only after the tokenizer has found the same literals in such
-a text. Where a plan depends on some literals, each variant has an entry of its own.
+a text. Where a plan depends on some literals or on the types of user variables, each variant has an entry of its own.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence, Sized
+from collections.abc import Collection, Mapping, Sequence, Sized
 from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 from weakref import WeakValueDictionary
@@ -26,6 +26,7 @@ from aurora_mysql.sql.parse.portability.window import FormWarning
 from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS, MAX_CACHED_CHARS, Cut, cut_any_length, has_same_literals
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import ResultColumn, Value
+from aurora_mysql.sql.type_rules.literals import VariableTypes, describe_variables
 
 Key = tuple[Any, ...]
 
@@ -134,13 +135,16 @@ class Selector:
     has_cells: bool
     #: The strings whose numbers of characters select the variant.
     same_length: Sequence[int] = ()
+    #: The user variables whose types select the variant.
+    variables: tuple[str, ...] = ()
 
-    def refine(self, key: Key, values: Sequence[Value]) -> Key:
+    def refine(self, key: Key, values: Sequence[Value], variable_types: VariableTypes = ()) -> Key:
         params = _insert_nulls(to_literals(values, has_cells=self.has_cells), self.nulls)
         if any(isinstance(one := params[at], Sized) and len(one) > LONGEST_CHARS for at in self.pinned):
             return key
         lengths = [len(str(params[at])) for at in self.same_length]
-        return (*key, repr((self.pinned, self.sized, lengths, make_variant_key(self.pinned, self.sized, params))))
+        variant = repr((self.pinned, self.sized, lengths, make_variant_key(self.pinned, self.sized, params)))
+        return (*key, (variant, variable_types) if variable_types else variant)
 
 
 def cut(sql: str) -> Cut | None:
@@ -168,10 +172,13 @@ class KnownStatements:
         self._selectors: WeakValueDictionary[tuple[Key, Environment], Selector] = WeakValueDictionary()
         self.hits = 0
 
-    def refine(self, key: Key, environment: Environment, values: Sequence[Value]) -> Key:
-        """Return the key of the entry for these literals or bound values."""
-        selector = self._selectors.get((key, environment))
-        return key if selector is None else selector.refine(key, values)
+    def refine(
+        self, key: Key, environment: Environment, values: Sequence[Value], variables: Mapping[str, Value]
+    ) -> Key:
+        """Return the key of the entry for these literals or bound values, and the session's user variables."""
+        if (selector := self._selectors.get((key, environment))) is None:
+            return key
+        return selector.refine(key, values, describe_variables(selector.variables, variables))
 
     def get(self, key: Key, environment: Environment) -> KnownStatement | None:
         """Return the entry of a refined key, or of a text whose plan serves all literals."""
@@ -188,19 +195,20 @@ class KnownStatements:
 
     def learn(self, key: Key, environment: Environment, statement: KnownStatement, values: Sequence[Value]) -> None:
         cached = statement.found
-        if cached is None or not (cached.pinned_params or cached.sized_params):
+        if cached is None or not (cached.pinned_params or cached.sized_params or cached.variable_types):
             self._selectors.pop((key, environment), None)
             self._store(key, environment, statement)
             return
         pinned, sized = cached.pinned_params, cached.sized_params
         if (older := self._selectors.get((key, environment))) is not None:
             pinned, sized = pinned.union(older.pinned), sized.union(older.sized)
-        selector = Selector(sorted(pinned), sorted(sized - pinned), statement.nulls, statement.has_cells)
+        names = tuple([name for name, *_ in cached.variable_types])
+        selector = Selector(sorted(pinned), sorted(sized - pinned), statement.nulls, statement.has_cells, (), names)
         if older is not None and older == selector:
             selector = older
         self._selectors[key, environment] = selector
         self._plans.remove((key, environment))
-        if (refined := selector.refine(key, values)) is not key:
+        if (refined := selector.refine(key, values, cached.variable_types)) is not key:
             self._store(refined, environment, replace(statement, selector=selector))
 
     def learn_text(
@@ -213,7 +221,7 @@ class KnownStatements:
         warnings: tuple[FormWarning, ...] = (),
     ) -> None:
         """Add a text that has just run if normalizing it finds exactly the literals that the parser found."""
-        if cached is not None and not (cached.plan.cacheable and cached.follows_text):
+        if cached is not None and not cached.fits_text_cache:
             return
         if (normalized := cut_in_mode(text.sql, text.environment.settings)) is None:
             return

@@ -93,6 +93,8 @@ class PlanContext:
     scans_table: bool = field(default=False, kw_only=True)
     #: The user variables whose types are a part of the plan's cache key.
     typed_variables: frozenset[str] = field(default=frozenset(), kw_only=True)
+    #: An item of an `AssigningQuery` has more digits than its result column shows.
+    assigns_hidden_digits: bool = field(default=False, kw_only=True)
     #: The number and message of each warning about optimizer hints, which every execution repeats.
     hint_warnings: tuple[tuple[int, str], ...] = field(default=(), kw_only=True)
     #: What the plan has looked up. The `catalog` of a plan that may be cached records its lookups here.

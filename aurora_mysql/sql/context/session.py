@@ -18,6 +18,7 @@ from aurora_mysql.engine.rows.temporary_tables import TemporaryTables
 from aurora_mysql.engine.schema_draft import SchemaDraft
 from aurora_mysql.engine.waits import StatementUsage
 from aurora_mysql.redo.record import Row, TableChange
+from aurora_mysql.sql.context.named_statements import NamedStatements
 from aurora_mysql.sql.context.postponed_key import PostponedKey
 from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.session_parts import CallStack, ClientInfo, CommandActivity, StatementState, Warning_
@@ -116,7 +117,7 @@ class SessionContext:
     row_count: int = -1
     found_rows: int = 0
     warnings: list[Warning_] = field(default_factory=list)
-    prepared_sql: dict[str, StatementSource] = field(default_factory=dict)
+    prepared_sql: NamedStatements = field(init=False)
     killed: bool = False
     kill_query: bool = False
     on_kill: list[Callable[[], None]] = field(default_factory=list)
@@ -142,6 +143,7 @@ class SessionContext:
         self.replace_variables(self.variables)
         user = self.session_user.encode(errors="surrogatepass") if self.client.login_user else None
         self.user_variables = UserVariables(SessionValues(self.connection_id, user))
+        self.prepared_sql = NamedStatements(self.user_variables.native)
 
     @property
     def session_user(self) -> str:

@@ -177,7 +177,7 @@ class Executor:
         if normalized is None:
             return None
         (key, literals, has_unusual_spelling), environment = normalized, self.planning.environment(ctx)
-        entry = self.text_cache.get(self.text_cache.refine(key, environment, literals), environment)
+        entry = self.text_cache.get(self.text_cache.refine(key, environment, literals, ctx.user_variables), environment)
         if entry is None or (entry.found is not None and entry.found.headings and has_unusual_spelling):
             return None  # a column name may show how a literal is written
         if entry.verb == "CALL":
@@ -232,8 +232,8 @@ class Executor:
                 prepared.numeric_placeholders |= statement.numeric_placeholders
             return result
         environment, catalog, values = self.planning.environment(ctx), self.engine.catalog, prepared.values(params)
-        entry = self.text_cache.get(self.text_cache.refine(prepared.make_key(kinds), environment, values), environment)
-        if entry is not None:
+        key = self.text_cache.refine(prepared.make_key(kinds), environment, values, ctx.user_variables)
+        if (entry := self.text_cache.get(key, environment)) is not None:
             request = Request(
                 entry.verb, lambda: bind(prepared.statement, params), entry.hints, entry, entry.bind(values)
             )

@@ -26,6 +26,7 @@ from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.rows.program import RowProgram
 from aurora_mysql.sql.native.command_output import describe_output
+from aurora_mysql.sql.native.user_targets import describe_user_target
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.parse.variable_references import referenced_names
 from aurora_mysql.sql.result import Value
@@ -43,8 +44,10 @@ from aurora_mysql.sql.statements.dml.update import UpdatePlan
 from aurora_mysql.sql.statements.row_expressions.compiled_expression import CompiledExpression, try_compile_expression
 from aurora_mysql.sql.statements.row_writer.description import describe_table
 from aurora_mysql.sql.statements.row_writer.plan import WritePlan
+from aurora_mysql.sql.statements.select.assigning_query import AssigningQuery
 from aurora_mysql.sql.statements.select.locked_page import LockedPageQuery
 from aurora_mysql.sql.statements.select.locking_query import LockingQuery
+from aurora_mysql.sql.statements.select.select_plan import SelectPlan
 
 _LITERAL_KINDS: dict[type, Kind | None] = {
     int: "int",
@@ -95,11 +98,15 @@ def build_command(
         for expression in write.list_expressions():
             pinned |= expression.pinned
             sized |= expression.sized
+    assigned = plan.targets if isinstance(plan, AssigningQuery) else []
+    if action == "Into":
+        assigned = list(enumerate(map(str.lower, list_into_names(plan))))
     description: Description = {
         "literals": [_LITERAL_KINDS[type(value)] for value in params],
         "max_byte": max_byte,
         "warnings": warning_count,
         "action": action,
+        "assigns": [(at, describe_user_target(name, (plan.columns or [])[at])) for at, name in assigned],
     }
     natives = [write.build_native(describe_table(write.writer, ctx), ctx, params) for write in writes]
     links = _link_programs(plan, program, writes, ctx)
@@ -142,6 +149,7 @@ def build_call(
         "max_byte": find_max_byte(ctx, "utf8mb4"),
         "warnings": 0,
         "action": {"Call": {"arguments": sources, "is_binary": is_binary}},
+        "assigns": [],
     }
     native = _native.Plan(None, [], json.dumps(description), build_links(links), expressions)
     return Command(native, frozenset(pinned), frozenset(), links)
@@ -157,7 +165,7 @@ def look_up_programs(plan: Plan, ctx: SessionContext) -> None:
     writes: Sequence[WritePlan] = ()
     if isinstance(plan, InsertPlan | UpdatePlan | DeletePlan):
         writes = [plan.target] if isinstance(plan, InsertPlan) else plan.targets
-    program = plan.program if isinstance(plan, _PlanWithProgram) else None
+    program = get_program(plan)
     stack, before = ctx.call_stack, ctx.call_stack.locks_program_reads
     if not ctx.is_in_substatement:
         locks_sources = ctx.get_variable("transaction_isolation") in ("REPEATABLE-READ", "SERIALIZABLE")
@@ -183,7 +191,7 @@ def _compile_argument(
 
 def wrap_program(program: RowProgram) -> _native.Plan:
     """Return the command for an expression of a stored program."""
-    description: Description = {"literals": [], "max_byte": 0, "warnings": 0, "action": "Fetch"}
+    description: Description = {"literals": [], "max_byte": 0, "warnings": 0, "action": "Fetch", "assigns": []}
     return _native.Plan(program.native, [], json.dumps(description), build_links(()))
 
 
@@ -214,6 +222,19 @@ def list_set_targets(plan: Plan) -> list[str]:
     return plan.list_literal_targets() if isinstance(plan, SetPlan) else []
 
 
+def list_into_names(plan: Plan) -> Sequence[str]:
+    """Return the user variables that take a query's row, which the client then doesn't get."""
+    return plan.into if isinstance(plan, SelectPlan | LockingQuery) else ()
+
+
+def get_program(plan: Plan) -> RowProgram | None:
+    """Return the row program that finds a statement's rows, if it has one."""
+    plan = plan.query if isinstance(plan, AssigningQuery) else plan
+    if isinstance(plan, SelectPlan | LockingQuery) and plan.into:
+        return plan.into_program
+    return plan.program if isinstance(plan, _PlanWithProgram) else None
+
+
 def _describe_action(
     plan: Plan, ctx: SessionContext, charset: str | None, *, is_binary: bool
 ) -> tuple[Action, RowProgram | None, Sequence[WritePlan]]:
@@ -223,6 +244,9 @@ def _describe_action(
     if isinstance(plan, InsertPlan):
         require(plan.query is None and not plan.writer.hides_id, PythonReason.CLAUSE)
         return "Insert", None, [plan.target]
+    plan = plan.query if isinstance(plan, AssigningQuery) else plan
+    if isinstance(plan, SelectPlan | LockingQuery) and plan.into_program is not None:
+        return "Fetch" if charset is None else "Into", plan.into_program, ()
     if not isinstance(plan, _PlanWithProgram) or plan.program is None:
         raise NotNativeError(PythonReason.CLAUSE)
     if isinstance(plan, RowQuery | LockingQuery | LockedPageQuery):

@@ -30,6 +30,7 @@ from aurora_mysql.sql.native.commands import (
     CALL_CONSTANTS,
     build_call,
     build_command,
+    list_into_names,
     list_set_targets,
     require_native_hints,
 )
@@ -218,11 +219,11 @@ class NativeStatements:
         context = f"{database}\0{sql_mode}\0{comment_version}\0"
         return self.cache.open_prepared(encode_text(str(sql)), encode_text(context))
 
-    def refine(self, key: Key, values: Sequence[Value]) -> Key:
-        """Return the key of the variant for these literals or bound values."""
+    def refine(self, ctx: SessionContext, key: Key, values: Sequence[Value]) -> Key:
+        """Return the key of the variant for these literals or bound values, and the session's user variables."""
         if key in self.compiled:
             return key
-        key = self._text_cache.refine(key, self._environment, values)
+        key = self._text_cache.refine(key, self._environment, values, ctx.user_variables)
         selector = self._selectors.get(key)
         return key if selector is None else _SizedKey(selector.refine(key, values))
 
@@ -313,7 +314,12 @@ class NativeStatements:
             cached.plan, ctx, params, charset, len(known.warnings), is_binary=is_binary
         )
         template = template._replace(pinned=[*pinned | cached.pinned_params], sized=[*sized | cached.sized_params])
-        columns = known.columns or cached.plan.columns
+        if cached.variable_types:
+            require(not links, PythonReason.STORED_PROGRAM)  # a function could change a variable's type
+            names = [name for name, *_ in cached.variable_types]
+            require(ctx.user_variables.native.has_values(names), PythonReason.DATA_TYPE)
+            template = template._replace(variables=(names, ctx.user_variables.native))
+        columns = None if list_into_names(cached.plan) else known.columns or cached.plan.columns
         if columns is not None and known.columns is None and cached.headings:
             columns, template = describe_columns(columns, cached.headings, statement, template, len(params))
             require_spelling(cached.spelling, statement, sql, template)

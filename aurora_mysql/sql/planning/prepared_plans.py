@@ -207,7 +207,7 @@ async def try_make_entry(
     hints = read_hints(bound) if bound.hints else None
     with planning_with_hints(hints, planning.services.variables, ctx):
         cached, extracted = await planning.plan_any(ctx, bound)
-    if not (cached.plan.cacheable and cached.follows_text):
+    if not cached.fits_text_cache:
         return None
     columns = None
     if cached.headings and cached.plan.columns is not None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import fields, replace
 from functools import partial
-from itertools import takewhile
+from itertools import pairwise
 
 from aurora_mysql.catalog.model import Catalog, View
 from aurora_mysql.catalog.name_case import lower_for_search
@@ -13,7 +13,6 @@ from aurora_mysql.core.types import LongStatement
 from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.access import privileges
-from aurora_mysql.sql.bind.operations.variables import find_variable_type
 from aurora_mysql.sql.builtins import select_names
 from aurora_mysql.sql.caches.cache_budget import CacheBudget, CachedPlan
 from aurora_mysql.sql.caches.object_sizes import measure
@@ -53,6 +52,7 @@ from aurora_mysql.sql.statements.dispatch.statements import plan_parameterized
 from aurora_mysql.sql.statements.dml.scanned_insert import ScannedInsert
 from aurora_mysql.sql.statements.select.explain.traditional import scans_table
 from aurora_mysql.sql.statements.transactions import statements
+from aurora_mysql.sql.type_rules.literals import VariableTypes, describe_variables
 
 #: Longer SQL text is tokenized and planned off the event loop (see :mod:`planning_threads`).
 LONG_SQL_THRESHOLD = 8_192
@@ -240,10 +240,10 @@ class Planning:
         key, cached = self._find_plan(ctx, statement, shape, (levels, *variables))
         if cached is None:
             plan_ctx = self._begin_plan(ctx, statement, shape.params)
-            plan_ctx.typed_variables = statement.typed_variables.union(name.lower() for name, _ in variables)
+            plan_ctx.typed_variables = statement.typed_variables.union(name for name, *_ in variables)
             cached = self._cache_plan(plan_ctx, _build_plan(shape, statement, plan_ctx, ctx), key)
-            if variables:
-                cached.plan.cacheable = False  # The keys of the other caches lack the types.
+            if variables and cached.plan.cacheable:
+                cached.plan.cacheable, cached.variable_types = False, variables
         return cached, shape.params
 
     async def split_in_thread(self, ctx: SessionContext, sql: str, mode: SqlMode | None = None) -> list[Statement]:
@@ -304,8 +304,7 @@ class Planning:
         """Return the key, with a plan that all sessions share, or else one for the session's own temporary tables."""
         targets = statement.into, statement.instant_items
         key = (shape.key, shape.rewrites_literals, *targets, self.environment(ctx, is_shared=True), *details)
-        for name in sorted(statement.typed_variables):
-            key += ((name, name in ctx.user_variables, find_variable_type(ctx.user_variables.get(name))),)
+        key += describe_variables(sorted(statement.typed_variables), ctx.user_variables)
         temporary = ctx.temporary.tables
         cached = self._plans.get(key, shape.params, statement, temporary)
         if cached is None and temporary:
@@ -378,13 +377,16 @@ class Planning:
         cached.allowed_for.add(check_key)
 
 
-def _list_variable_types(ctx: SessionContext, statement: Statement) -> list[tuple[str, object]]:
-    """Return the name and type of a query's user variables. Those from INTO on are left out, since INTO only writes."""
+def _list_variable_types(ctx: SessionContext, statement: Statement) -> VariableTypes:
+    """Describe the user variables that a query reads. A plan that reads any other is not cached."""
     if statement.type != "SELECT" or "@" not in statement.text or statement.typed_variables:
-        return []
-    tokens = takewhile(lambda token: token.upper() != "INTO", statement.tokens)
-    names = [token[1:] for token in tokens if token.startswith("@") and token[1:].isidentifier()]
-    return [(name, t) for name in names if (t := find_variable_type(ctx.user_variables.get(name.lower()))) is not None]
+        return ()
+    names, is_in_into = set[str](), False
+    for token, following in pairwise([*statement.tokens, ""]):
+        is_in_into = token.upper() == "INTO" or (is_in_into and token.startswith(("@", ",")))
+        if token.startswith("@") and token[1:].isidentifier() and following != ":=" and not is_in_into:
+            names.add(token[1:].lower())
+    return tuple([one for one in describe_variables(sorted(names), ctx.user_variables) if one[-1] is not None])
 
 
 def _parameterize_and_hash(statement: Statement) -> Fingerprint:

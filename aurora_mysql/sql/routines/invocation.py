@@ -239,7 +239,7 @@ class Invocation(Variables):
         try:
             result: Result = Ok()
             if not self.try_set_user_variable(statement):
-                bound = self.bind(statement, is_compiled=is_typed and not task.into)
+                bound = self.bind(statement, is_compiled=is_typed and not task.into and statement.type != "EXECUTE")
                 result = await self.runner(ctx, bound, self.tx)
         except MySQLError as error:
             if len(task.into) == 1 and self.names.get(task.into[0]) and is_from_select_list(error, statement):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import datetime as dt
 import re
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from decimal import Decimal
 
@@ -19,6 +20,9 @@ from aurora_mysql.sql.type_rules.numbers import wide
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.numeric import double_text, leading_number
 from aurora_mysql.sql.udf.temporal_text import parse_time, read_moment
+
+#: For each of some user variables: its name, whether it has been assigned, and its type.
+VariableTypes = tuple[tuple[str, bool, SqlType | None], ...]
 
 #: Matches integers that may fit in 64 bits.
 _INTEGER = re.compile(r"\s*[-+]?[0-9]{1,20}\s*", re.ASCII)
@@ -148,6 +152,18 @@ def value_type(value: Value) -> types.SqlType:
             "string", collation=value.collation, coercible=True, irregular=True, variable_collation=value.collation
         )
     return SqlType("string", irregular=True) if isinstance(value, str) and not is_plain_text(value) else types.STRING
+
+
+def find_variable_type(value: Value) -> SqlType | None:
+    """Return the type of a variable, or None if a plan that reads it may depend on more than that type."""
+    if isinstance(value, Decimal) and len(value.as_tuple().digits) > types.MAX_DIGITS:
+        return None
+    return None if isinstance(value, int) and not -(2**63) <= value < 2**64 else value_type(value)
+
+
+def describe_variables(names: Iterable[str], values: Mapping[str, Value]) -> VariableTypes:
+    """Return all that a plan may know about these user variables, if it serves other values of their types."""
+    return tuple([(name, name in values, find_variable_type(values.get(name))) for name in names])
 
 
 def convert_year(value: Value) -> Value:

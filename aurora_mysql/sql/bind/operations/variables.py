@@ -20,7 +20,7 @@ from aurora_mysql.sql.bind.operations.literals import bind_constant
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
-from aurora_mysql.sql.bind.stateful import OUTER_VALUE, STATEFUL_READ, StatefulStatement
+from aurora_mysql.sql.bind.stateful import ASSIGNED_AT_END, OUTER_VALUE, STATEFUL_READ, StatefulStatement
 from aurora_mysql.sql.bound_tree.calls import ChangingNumber, PythonCall, RoundedVariable, SessionValue
 from aurora_mysql.sql.bound_tree.conversions import needs_cast
 from aurora_mysql.sql.bound_tree.expressions import BoundLiteral, Constant, Expr, SuppliedValue
@@ -68,13 +68,6 @@ def _bind_variable(operation: Operator, value: Value, read: SessionSource) -> Ex
         return BoundLiteral(t, operation=operation, value=text, written=text)
     t = value_type(value)
     return bind_session_value(operation, read, t, is_long=t.textual)
-
-
-def find_variable_type(value: Value) -> SqlType | None:
-    """Return the type of a variable, or None if a plan that reads it may depend on more than that type."""
-    if isinstance(value, Decimal) and len(value.as_tuple().digits) > types.MAX_DIGITS:
-        return None
-    return None if isinstance(value, int) and not -(2**63) <= value < 2**64 else value_type(value)
 
 
 @binds(exp.SessionParameter)
@@ -158,9 +151,14 @@ def round_variable(value: Expr, t: SqlType) -> Expr:
 def _bind_assignment(binder: Binder, node: exp.PropertyEQ, scope: Scope) -> Expr:
     if not isinstance(node.this, exp.Parameter):
         raise mysql_error(ER.PARSE_ERROR, ":=", 1)
-    binder.context.has_assignment, binder.context.cacheable = True, False
+    is_late = ASSIGNED_AT_END.is_on(node)
+    if not is_late:
+        binder.context.has_assignment, binder.context.cacheable = True, False
     e = binder.bind(node.expression, scope)
     t = e.type.without_declaration()
+    if is_late:
+        binder.context.plan_ctx.assigns_hidden_digits |= t.hides_digits
+        return Expr(t, (e,), operation="propertyeq")
     assign = PythonFunction(partial(_assign, node.this.name.lower(), t))
     return PythonCall(t, (e,), operation="propertyeq", function=assign, is_stateful=True)
 

@@ -196,7 +196,7 @@ class ProgramCache:
         values = ctx.user_variables.native
         is_missing = compiled.native.find_variant(*key, values) is None  # Another session may have been faster.
         if is_missing and not ctx.kill_query and self._services.engine.catalog is catalog:
-            has_step = compiled.native.add_step(*key, step, list(compiler.user_variables), values)
+            has_step = compiled.native.add_step(*key, step, list(compiler.user_variables), values, compiler.shape)
             kind = compiler.kind if has_step or compiler.kind == "result" else "python"
             compiled.steps.setdefault(key, []).append(kind)
             compiled.size_bytes += ENTRY_BYTES + compiler.size_bytes

@@ -12,20 +12,36 @@ from mysql_mimic.types import ColumnType as WireType
 
 from aurora_mysql.catalog.model import Column, ColumnType
 from aurora_mysql.core.programs import routines as native
-from aurora_mysql.core.types import ProgramStep, StepPart
-from aurora_mysql.sql.bind.operations.variables import find_variable_type
+from aurora_mysql.core.types import ProgramStep, StepPart, Template
 from aurora_mysql.sql.context.execution_hints import read_hints
 from aurora_mysql.sql.context.fallback_reasons import NotNativeError, PythonReason, require
+from aurora_mysql.sql.context.named_statements import to_native_name
 from aurora_mysql.sql.context.plan import Plan, make_runtime_context
 from aurora_mysql.sql.context.user_variables import is_native_name
 from aurora_mysql.sql.lower.rows.program import RowProgram
-from aurora_mysql.sql.native.command_output import ResultFormat, describe_output
-from aurora_mysql.sql.native.commands import build_command, find_max_byte, look_up_procedure, wrap_program
+from aurora_mysql.sql.native.command_output import ResultFormat, describe_columns, describe_output, require_spelling
+from aurora_mysql.sql.native.commands import (
+    Command,
+    build_command,
+    find_max_byte,
+    get_program,
+    list_into_names,
+    look_up_procedure,
+    wrap_program,
+)
+from aurora_mysql.sql.native.programs.dynamic_sql import (
+    DynamicSql,
+    describe_shape,
+    require_same_literals,
+    try_read_dynamic_sql,
+)
+from aurora_mysql.sql.native.user_targets import describe_user_target
+from aurora_mysql.sql.parse.bound_values import bind
 from aurora_mysql.sql.parse.column_names import literal_texts, name_columns
 from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement
 from aurora_mysql.sql.parse.variable_references import Name, find_references, referenced_names, unquote
-from aurora_mysql.sql.planning.statement_plans import Planning
-from aurora_mysql.sql.result import CollatedText, ResultColumn, Value, add_collation
+from aurora_mysql.sql.planning.statement_plans import Planned, Planning
+from aurora_mysql.sql.result import ResultColumn, Value
 from aurora_mysql.sql.routines.call import is_stored_call, resolve_call
 from aurora_mysql.sql.routines.compiled import CompiledProgram, StepKind
 from aurora_mysql.sql.routines.instants import build_cursor_query, select_instants
@@ -37,15 +53,14 @@ from aurora_mysql.sql.routines.variable_scope import try_bind_parameters
 from aurora_mysql.sql.routines.variables import Variables
 from aurora_mysql.sql.statements.row_expressions.compiled_expression import try_compile_expression
 from aurora_mysql.sql.statements.transactions.statements import classify_native
-from aurora_mysql.sql.type_rules.result_coercion import TEMPORAL_COLLATION, find_converters
+from aurora_mysql.sql.type_rules.literals import find_variable_type
+from aurora_mysql.sql.type_rules.result_coercion import find_converters
 from aurora_mysql.sql.type_rules.types import from_column_type
 
 _CONTROLS: dict[str, native.Action] = {"BEGIN": "Begin", "COMMIT": "Commit"}
 #: The parser gives each assignment its own SET. A longer name gets a warning.
 _USER_ASSIGNMENT = re.compile(r"SET @(`?)(?P<name>[\w$.]{1,64})\1\s*:?=\s*(?P<source>.+)", re.DOTALL)
 _BYTES_PER_TOKEN = 200
-_TEMPORAL_TYPES = (WireType.DATE, WireType.DATETIME, WireType.TIMESTAMP, WireType.TIME)
-_MAX_TIME_DIGITS = 6
 #: The core invokes programs recursively on threads with small stacks, so Python makes the calls beyond this depth.
 _MAX_NATIVE_DEPTH = 16
 
@@ -77,6 +92,8 @@ class StepCompiler:
         self.size_bytes = 0
         #: The outcome holds only for the current types of these.
         self.user_variables: set[str] = set()
+        #: For dynamic SQL, the outcome also holds only for the texts that these rules describe.
+        self.shape: str | None = None
 
     async def compile(self, task: Task | None) -> ProgramStep:
         if isinstance(task, Test):
@@ -140,7 +157,7 @@ class StepCompiler:
             part, columns, program = await self._plan(query)
         if program is not None and not (program.tables or program.functions):
             self.kind = "other"
-        target = _describe_user_target(name, columns[0])
+        target = describe_user_target(name, columns[0])
         if len(query.tokens) == 4 and 1 in query.literals:
             target["collation"] = None  # As in a plain SET, a literal by itself takes no collation.
         return _make_step({"Set": target}, part)
@@ -163,7 +180,7 @@ class StepCompiler:
         user_targets = []
         for at, (name, column) in enumerate(zip(names, columns, strict=True)):
             if name.startswith("@"):
-                user_targets.append((at, _describe_user_target(name[1:].strip("`"), column)))
+                user_targets.append((at, describe_user_target(name[1:].strip("`"), column)))
             else:
                 number, kind = self._resolve_target(("", name))
                 local_targets.append((at, (number, _list_documents([column], [kind])[0])))
@@ -175,15 +192,20 @@ class StepCompiler:
             return await self._compile_call(statement)
         if found := _USER_ASSIGNMENT.fullmatch(statement.text):
             return await self._compile_user_assignment(found["name"].lower(), found["source"])
+        if (dynamic := try_read_dynamic_sql(statement)) is not None:
+            return await self._compile_dynamic_sql(dynamic)
         if statement.type not in PARAMETERIZED_STATEMENTS:
             if (control := _CONTROLS.get(str(classify_native(statement)))) is None:
                 raise NotNativeError(PythonReason.STATEMENT_TYPE)
             return _make_step(control)
-        if any(name.startswith("@") for name in task.into):
+        if ":=" in statement.tokens or any(name.startswith("@") for name in task.into):
             _require_fixed_scale(statement.tokens, self._variables)
-        part, columns, program = await self._plan(statement)
-        if task.into or not columns:
-            return _make_step(self._describe_into(task.into, columns) if task.into else "Write", part)
+        return self._make_sql_step(await self._plan(statement), task.into)
+
+    def _make_sql_step(self, planned: _Planned, into: Sequence[str]) -> ProgramStep:
+        part, columns, program = planned
+        if into or not columns:
+            return _make_step(self._describe_into(into, columns) if into else "Write", part)
         self.kind = "result"
         if self._results is None or program is None:
             raise NotNativeError(PythonReason.SESSION_STATE)
@@ -196,6 +218,41 @@ class StepCompiler:
             "max_byte": find_max_byte(self._ctx, charset),
         }
         return _make_step({"Send": encoding}, part)
+
+    async def _compile_dynamic_sql(self, dynamic: DynamicSql) -> ProgramStep:
+        ctx, planning = self._ctx, self._planning
+        may_scan = ctx.settings.backslash_escapes and not ctx.has_binary_literals
+        require(self._variables.tx is None and self._compiled.uses_tables and may_scan, PythonReason.SESSION_STATE)
+        if dynamic.verb == "DEALLOCATE":
+            return _make_step({"Deallocate": to_native_name(dynamic.name)})
+        self.user_variables.update(dynamic.reads)
+        if (source := dynamic.describe_source(ctx)) is not None:
+            self.shape = describe_shape(source)
+        statement = await planning.read_statement(ctx, sql := dynamic.get_text(ctx), ctx.settings.sql_mode)
+        require(statement.type in PARAMETERIZED_STATEMENTS and not statement.hints, PythonReason.STATEMENT_TYPE)
+        statement = bind(statement, dynamic.list_arguments(ctx, statement.param_count), marks_numbers=True)
+        reads = self._add_user_variables(statement)
+        cached, params = await self._find_plan(statement := replace(statement, typed_variables=reads))
+        plan, columns = cached.plan, cached.plan.columns or []
+        require(plan.cacheable and cached.follows_text and not statement.numeric_placeholders, PythonReason.NOT_CACHED)
+        planning.check_privileges(ctx, cached)
+        has_unusual_spelling = source is not None and require_same_literals(source, ctx, params)
+        rules = Template(tuple(params), pinned=[*cached.pinned_params], sized=[*cached.sized_params])
+        if dynamic.verb == "PREPARE":
+            step = _make_step(dynamic.describe_prepare(ctx))
+        else:
+            require(not (cached.headings and has_unusual_spelling), PythonReason.TEXT)
+            command = self._build_command(plan, params)
+            rules = rules._replace(pinned=[*rules.pinned, *command.pinned], sized=[*rules.sized, *command.sized])
+            columns, rules = describe_columns(columns, cached.headings, statement, rules, 0)
+            require_spelling(cached.spelling, statement, sql, rules)
+            part = StepPart(command.native, [None] * len(params), tuple(params), ctx.describe_scope(reads))
+            into = [f"@{name.lower()}" for name in list_into_names(plan)]
+            step = self._make_sql_step(_Planned(part, columns, get_program(plan)), into)
+        self.size_bytes += _BYTES_PER_TOKEN * len(statement.tokens)
+        if source is not None:
+            self.shape = describe_shape(source, params, [*rules.pinned, *rules.same_length], rules.sized)
+        return step
 
     async def _compile_call(self, statement: Statement) -> ProgramStep:
         ctx = self._ctx
@@ -233,6 +290,18 @@ class StepCompiler:
         marker.number = found[0]
         return found[0], found[1], marker
 
+    async def _find_plan(self, statement: Statement) -> Planned:
+        cached, params = await self._planning.plan_any(self._ctx, statement, folds_lists=False)
+        require(not cached.dependencies.uses_temporary, PythonReason.SESSION_STATE)
+        self._compiled.dependencies.include(cached.dependencies)
+        return cached, params
+
+    def _build_command(self, plan: Plan, params: Sequence[Value]) -> Command:
+        command = build_command(plan, self._ctx, params, None, 0, is_binary=False)
+        self._add_callees([link.program for link in command.links])
+        self.kind = "write" if plan.writes else "read"
+        return command
+
     async def _plan(self, statement: Statement) -> _Planned:
         ctx, planning = self._ctx, self._planning
         changes_session = bool(statement.hints) and read_hints(statement).changes_session
@@ -241,15 +310,13 @@ class StepCompiler:
         if typed is None:
             raise NotNativeError(PythonReason.DATA_TYPE)
         reads = self._add_user_variables(statement)
-        cached, params = await planning.plan_any(ctx, replace(typed, typed_variables=reads), folds_lists=False)
-        require(not cached.dependencies.uses_temporary, PythonReason.SESSION_STATE)
-        self._compiled.dependencies.include(cached.dependencies)
+        cached, params = await self._find_plan(replace(typed, typed_variables=reads))
         plan, numbers = cached.plan, [one.number if isinstance(one, _Variable) else None for one in params]
         marked = [(kind, one.number) for kind, one in typed.literals.values() if isinstance(one, _Variable)]
         require(plan.cacheable and len(marked) == len(numbers) - numbers.count(None), PythonReason.CLAUSE)
         planning.check_privileges(ctx, cached)
         constants = tuple([1 if isinstance(one, _Variable) else one for one in params])
-        command = build_command(plan, ctx, constants, None, 0, is_binary=False)
+        command = self._build_command(plan, constants)
         fixed = command.pinned | command.sized | cached.pinned_params | cached.sized_params
         require(all(numbers[at] is None for at in fixed), PythonReason.LITERAL)
         if marked and (scanned := _list_scanned(plan)):
@@ -257,27 +324,21 @@ class StepCompiler:
             require(not ctx.client.is_background, PythonReason.INDEX)
             plain, _ = await planning.plan_any(ctx, self._variables.bind(statement))
             require(scanned <= _list_scanned(plain.plan), PythonReason.INDEX)
-        self._add_callees([link.program for link in command.links])
-        self.kind = "write" if plan.writes else "read"
         self.size_bytes += _BYTES_PER_TOKEN * len(typed.tokens)
         columns = plan.columns or []
         if cached.headings:
             columns = name_columns(columns, cached.headings, constants, literal_texts(typed))
         limits = [number for kind, number in marked if kind == "i"]
         part = StepPart(command.native, numbers, constants, ctx.describe_scope(reads), limits)
-        return _Planned(part, columns, _get_program(plan))
+        return _Planned(part, columns, get_program(plan))
 
 
 def _make_step(action: native.Action, *parts: StepPart) -> ProgramStep:
     return ProgramStep(json.dumps(action), parts)
 
 
-def _get_program(plan: Plan) -> RowProgram | None:
-    return getattr(plan, "program", None)
-
-
 def _list_scanned(plan: Plan) -> set[int]:
-    program = _get_program(plan)
+    program = get_program(plan)
     return set() if program is None else {use.table.id for use in program.tables if use.is_scanned}
 
 
@@ -303,16 +364,3 @@ def _require_fixed_scale(tokens: Sequence[str], variables: Variables) -> None:
         may_be_places = before[-1] == "," and ("ROUND" in before or "TRUNCATE" in before)
         is_parsed = before[-2:] == ["UNIX_TIMESTAMP", "("] and kind is not None and from_column_type(kind).textual
         require(not (may_be_places or is_parsed), PythonReason.LITERAL)
-
-
-def _describe_user_target(name: str, column: ResultColumn) -> native.UserTarget:
-    """Describe how a variable takes the values of `column`, or raise NotNativeError."""
-    require(is_native_name(name), PythonReason.TEXT)
-    text = add_collation("", TEMPORAL_COLLATION if column.type_code in _TEMPORAL_TYPES else column.source_collation)
-    return {
-        "name": name,
-        "collation": text.collation if isinstance(text, CollatedText) else None,
-        "digits": min(column.decimals, _MAX_TIME_DIGITS),
-        "is_json": column.type_code == WireType.JSON,
-        "is_decimal": column.type_code == WireType.NEWDECIMAL,
-    }

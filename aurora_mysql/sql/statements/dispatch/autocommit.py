@@ -26,6 +26,8 @@ from aurora_mysql.sql.result import (
 )
 from aurora_mysql.sql.run.row_query import RowQuery
 from aurora_mysql.sql.statements.admin.action import ActionPlan
+from aurora_mysql.sql.statements.select.assigning_query import AssigningQuery
+from aurora_mysql.sql.statements.select.select_plan import SelectPlan
 from aurora_mysql.sql.statements.transactions import statements
 from aurora_mysql.util.closing_stream import ClosingStream, close
 
@@ -124,8 +126,10 @@ async def _run_in_new_transaction(
     transaction = ctx.transaction
     assert transaction is not None
     result = await _run_in_transaction(services, ctx, transaction, plan, params)
-    is_complete = isinstance(result, ResultSet | EncodedResult) and not isinstance(result.rows, AsyncIterator)
-    if isinstance(plan, RowQuery) and is_complete and not (transaction.uses_tables or ctx.temporary.tables):
+    is_complete = not (isinstance(result, ResultSet | EncodedResult) and isinstance(result.rows, AsyncIterator))
+    query = plan.query if isinstance(plan, AssigningQuery) else plan
+    has_program = isinstance(query, RowQuery) or (isinstance(query, SelectPlan) and query.into_program is not None)
+    if has_program and is_complete and not (transaction.uses_tables or ctx.temporary.tables):
         await statements.rollback(ctx)
         ctx.next_isolation, ctx.next_read_only = modes
     return result

@@ -38,6 +38,7 @@ from aurora_mysql.sql.statements.dml.target_check import (
 from aurora_mysql.sql.statements.dml.update import plan_update
 from aurora_mysql.sql.statements.dml.view_writes import add_view_checks, rewrite_view_write
 from aurora_mysql.sql.statements.dml.write_tables import WriteTables
+from aurora_mysql.sql.statements.select.assigning_query import try_plan_assigning_query
 from aurora_mysql.sql.statements.select.explain.options import try_parse_options
 from aurora_mysql.sql.statements.select.explain.plan import plan_explain, plan_explain_write
 from aurora_mysql.sql.statements.select.lock_privileges import record_lock_privileges
@@ -121,6 +122,8 @@ def _plan_query(tree: exp.Expression, statement: Statement, plan_ctx: PlanContex
         EXACT.set(unwrap(tree), True)
     if statement.instant_items:
         TIMESTAMP_TARGETS.set(unwrap(tree), sorted(statement.instant_items))
+    elif not plan_ctx.stores_values and (plan := try_plan_assigning_query(tree, plan_ctx, plan_select)) is not None:
+        return plan
     return plan_select(tree, plan_ctx)
 
 

@@ -21,12 +21,17 @@ class LockingQuery(ReadOnlyPlan):
 
     def __init__(self, locks: LockPlan, general: SelectPlan) -> None:
         self._locks, self._general = locks, general
-        self.columns, self.cacheable = general.columns, general.cacheable
+        self.columns, self.cacheable, self.into = general.columns, general.cacheable, general.into
 
     @property
     def program(self) -> RowProgram | None:
         """The program that returns the client's result."""
         return None if self._general.into or self._general.count_all else self._locks.program
+
+    @property
+    def into_program(self) -> RowProgram | None:
+        """The program that finds the row for INTO."""
+        return self._locks.program if self.into and not self._general.count_all else None
 
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
         return await self._try_run(ctx, tx, params) or await self._general.run(ctx, tx, params)

@@ -38,6 +38,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.row_calls import sleep
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
+from aurora_mysql.sql.lower.rows.program import RowProgram
 from aurora_mysql.sql.result import (
     EncodedResult,
     EncodedRows,
@@ -110,6 +111,13 @@ class SelectPlan(ReadOnlyPlan):
             return None
         select = replace(self.select, duckdb=exact, optimistic=False)
         return SelectPlan(self.services, select, self.columns, read_offset=self.read_offset)
+
+    @property
+    def into_program(self) -> RowProgram | None:
+        """The program that finds the row for INTO, if the statement does nothing else."""
+        select = self.select
+        has_more = self.latest or self.lock or self.offset_limit or select.sleep_s or select.calls
+        return select.program if self.into and not has_more else None
 
     @property
     def _needs_rows(self) -> bool:

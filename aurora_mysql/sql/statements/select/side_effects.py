@@ -9,7 +9,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.stored_programs import Routine
 from aurora_mysql.sql.bind.output import FILLED
-from aurora_mysql.sql.bind.stateful import READS_NEW_VALUE, STATEFUL_CALL, STATEFUL_READ
+from aurora_mysql.sql.bind.stateful import ASSIGNED_AT_END, READS_NEW_VALUE, STATEFUL_CALL, STATEFUL_READ
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.functions.aggregates import call_name, contains_window, is_aggregate
 from aurora_mysql.sql.functions.lookup import find_function
@@ -33,7 +33,8 @@ def pending_nodes(node: exp.Expression) -> Iterator[exp.Expression]:
 
 
 def is_assignment(node: exp.Expression) -> bool:
-    return isinstance(node, exp.PropertyEQ) and isinstance(node.this, exp.Parameter)
+    """Return True for ``@v := value``, unless that is assigned only after the query."""
+    return isinstance(node, exp.PropertyEQ) and isinstance(node.this, exp.Parameter) and not ASSIGNED_AT_END.is_on(node)
 
 
 def assigned_names(node: exp.Expression) -> set[str]:

@@ -250,7 +250,7 @@ def plan_stateful(
     EXACT.set(select, bool(into or EXACT.get(select)))
     state = begin_stateful(select, select, effects, planner)
     state.feeds_insert = feeds_insert
-    counts_rows = bool(state.conditions) or _may_drop_or_move_rows(select, effects)
+    counts_rows = bool(state.conditions) or may_drop_or_move_rows(select, effects)
     counts_all = counts_rows and counts_all_rows(select)
     if counts_rows:
         take_limits(select, state)
@@ -299,7 +299,7 @@ def _combines_rows(select: Select) -> bool:
     return any((select.groups, select.windows, select.distinct, select.order, select.limit, select.offset))
 
 
-def _may_drop_or_move_rows(select: exp.Select, effects: Effects) -> bool:
+def may_drop_or_move_rows(select: exp.Select, effects: Effects) -> bool:
     """Return False if the first rows of the result clearly come from the first rows of the ordinary query."""
     if any(select.args.get(part) for part in ("having", "distinct")):
         return True

@@ -6,12 +6,13 @@ use bumpalo::Bump;
 use serde::Deserialize;
 
 use super::routine::links::Links;
+use super::routine::user_targets::UserTarget;
 use super::routine::{append_computed, call_procedure, list_arguments};
 use super::{complete, find_rows, to_input, with_arena};
 use crate::collation::has_only_bytes_up_to;
 use crate::context::panics::contain;
 use crate::context::session_values::Name;
-use crate::context::{Attempt, Declined, Outcome, Written, require};
+use crate::context::{Attempt, Declined, Outcome, ResultSets, Written, require};
 use crate::exec::functions::Function;
 use crate::exec::machine::Program;
 use crate::exec::output::Output;
@@ -33,6 +34,8 @@ pub struct Description {
     /// The number of warnings about the statement's syntax.
     warnings: u64,
     action: Action,
+    /// The user variables that take values from a query's last row, with the positions of their columns.
+    assigns: Vec<(usize, UserTarget)>,
 }
 
 #[derive(Deserialize)]
@@ -44,6 +47,8 @@ enum Action {
     Delete,
     /// Assigns each literal to a user variable.
     Set(Vec<Name>),
+    /// Only user variables take the row.
+    Into,
     /// A stored program takes the rows.
     Fetch,
     /// Each argument is a literal and whether it is negated.
@@ -103,7 +108,13 @@ impl Command {
             .any(|one| one.calls_python)
     }
 
-    fn accepts(&self, literals: &[Value]) -> bool {
+    /// Gives the values of a query's last row to the user variables that its items or its INTO assign.
+    pub fn assign_variables(&self, context: &Context, rows: &[Row]) -> Attempt<()> {
+        let Some(row) = rows.last() else { return Ok(()) };
+        self.description.assigns.iter().try_for_each(|(at, target)| target.assign(context, row[*at]))
+    }
+
+    pub fn accepts(&self, literals: &[Value]) -> bool {
         let Description { literals: kinds, max_byte, action, .. } = &self.description;
         (literals.len() == kinds.len() || (literals.len() > kinds.len() && matches!(action, Action::Insert)))
             && kinds.iter().zip(literals).all(|pair| match pair {
@@ -139,6 +150,12 @@ impl Command {
         }
         let state = find_rows(self.program.as_deref().ok_or(Declined::NotCompiled)?, context, arena, literals)?;
         let rows = state.get_result();
+        self.assign_variables(context, rows)?;
+        if let Action::Into = action {
+            require(rows.len() == 1, Declined::Value)?;
+            let results = Some(Box::new(ResultSets { found_rows: Some(1), ..ResultSets::default() }));
+            return Ok(Written { affected_rows: 1, results, ..Written::default() }.into());
+        }
         if let Action::Select(output) = action {
             contain(|| output.append_rows(rows, *max_byte, response, sequence))??;
             return Ok(Outcome::Rows { sent: rows.len() as u64, found: state.count_found_rows() });

@@ -17,7 +17,10 @@ const MAX_VALUE_BYTES: usize = 64 << 10;
 const MAX_DIGITS: usize = 38;
 const MAX_SCALE: usize = 29;
 
-/// The name of a user variable in lower case.
+/// The names of the statements from PREPARE have this prefix, which that of no user variable here has.
+const STATEMENT_PREFIX: char = '\0';
+
+/// The name of a user variable or a named statement, in lower case.
 pub type Name = String;
 
 /// Everything about a variable that a plan may depend on. See `value_type` in `sql/type_rules/literals.py`.
@@ -36,6 +39,10 @@ pub enum VariableType {
         collation: Option<String>,
     },
     Bytes,
+    /// The text of a named statement. `sql/context/named_statements.py` explains the origin.
+    Statement {
+        origin: String,
+    },
     /// Only Python has the value.
     Other,
 }
@@ -84,6 +91,12 @@ impl UserVariable {
     pub fn try_new(value: Value, collation: Option<&str>) -> Option<Self> {
         VariableType::derive(value, collation).map(|kind| Self { kind, data: encode_values(&[value]) })
     }
+
+    /// Returns `None` for a text that only Python can keep.
+    pub fn try_new_statement(sql: Value, origin: &str) -> Option<Self> {
+        let text = Self::try_new(sql, None).filter(|it| matches!(it.kind, VariableType::Text { .. }))?;
+        Some(Self { kind: VariableType::Statement { origin: origin.into() }, ..text })
+    }
 }
 
 #[derive(Default)]
@@ -123,7 +136,11 @@ impl UserVariables {
     pub fn keep_pending(&mut self) {
         for (name, variable) in self.pending.drain() {
             self.changed.insert(name.clone());
-            self.current.insert(name, variable);
+            if variable.kind == VariableType::Unset {
+                self.current.remove(&name);
+            } else {
+                self.current.insert(name, variable);
+            }
         }
     }
 
@@ -131,8 +148,10 @@ impl UserVariables {
         self.pending.clear();
     }
 
-    pub fn take_changes(&mut self) -> Vec<(Name, UserVariable)> {
-        self.changed.drain().map(|name| (name.clone(), self.current[&name].clone())).collect()
+    /// Returns the changed named statements, of which a deallocated one has no value, or the changed variables.
+    pub fn take_changes(&mut self, of_statements: bool) -> Vec<(Name, Option<UserVariable>)> {
+        let names = self.changed.extract_if(|name| name.starts_with(STATEMENT_PREFIX) == of_statements);
+        names.map(|name| (name.clone(), self.current.get(&name).cloned())).collect()
     }
 }
 
@@ -142,6 +161,25 @@ pub struct SessionValues {
     pub user: Option<Vec<u8>>,
     /// A thread takes no other lock while it holds this one.
     pub variables: Mutex<UserVariables>,
+}
+
+impl SessionValues {
+    pub fn read<'a>(&self, name: &str, arena: &'a Bump) -> Option<Value<'a>> {
+        Values(arena.alloc_slice_copy(&self.variables.lock().unwrap().get(name)?.data)).next()
+    }
+
+    pub fn prepare(&self, name: &Name, sql: Value, origin: &str) -> Attempt<()> {
+        let statement = UserVariable::try_new_statement(sql, origin).ok_or(Declined::Value)?;
+        self.variables.lock().unwrap().pending.insert(name.clone(), statement);
+        Ok(())
+    }
+
+    pub fn deallocate(&self, name: &Name) -> Attempt<()> {
+        let mut variables = self.variables.lock().unwrap();
+        require(*variables.get_type(name) != VariableType::Unset, Declined::Program)?;
+        variables.pending.insert(name.clone(), UserVariable { kind: VariableType::Unset, data: Vec::new() });
+        Ok(())
+    }
 }
 
 /// The values that differ between a client's statement and the steps of its programs.
@@ -173,7 +211,7 @@ impl<'a> SessionView<'a> {
     }
 
     pub fn read<'b>(&self, name: &str, arena: &'b Bump) -> Option<Value<'b>> {
-        Values(arena.alloc_slice_copy(&self.values.variables.lock().unwrap().get(name)?.data)).next()
+        self.values.read(name, arena)
     }
 
     /// Assigns a variable, unless a running statement relies on its value.

@@ -10,6 +10,7 @@ use crate::session::template::Template;
 use crate::transaction::Isolation;
 use crate::values::Value;
 use crate::wire::literals::{KIND_MARK, Query};
+use crate::wire::multi_statements::{Quoting, split_command};
 use crate::wire::protocol::{Frame, read_frame, read_parameters, read_types, split_parameters};
 use crate::wire::quoted_names::to_backticks;
 
@@ -39,6 +40,9 @@ fn literals_of_statements() {
             query.values().into_iter().for_each(assert_valid);
         }
         for has_escapes in [false, true] {
+            let command = [b"\x03", sql].concat();
+            let quoting = Quoting { has_backslash_escapes: has_escapes, has_ansi_quotes: has_escapes };
+            assert!(split_command(&command, quoting).is_none_or(|it| command[it.end] == b';' && it.end < it.next));
             let rewritten = to_backticks(sql, has_escapes);
             assert_eq!(to_backticks(&rewritten, has_escapes), rewritten);
         }

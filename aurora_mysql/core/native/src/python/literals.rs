@@ -20,6 +20,7 @@ use crate::values::temporal::format_time;
 use crate::values::{Value, Values, encode_values, is_utf8};
 use crate::wire::literal_kinds::{classify, measure};
 use crate::wire::literals::{KIND_MARK, Query};
+use crate::wire::multi_statements::{self, Quoting};
 use crate::wire::protocol::read_parameters;
 use crate::wire::quoted_names::to_backticks;
 
@@ -43,6 +44,19 @@ pub fn split_literals<'py>(sql: &Bound<'py, PyString>) -> PyResult<Option<Split<
 #[pyfunction]
 pub fn quote_with_backticks<'py>(py: Python<'py>, sql: &[u8], has_backslash_escapes: bool) -> Bound<'py, PyBytes> {
     PyBytes::new(py, &to_backticks(sql, has_backslash_escapes))
+}
+
+#[pyfunction]
+pub fn split_command(command: &[u8], has_backslash_escapes: bool, has_ansi_quotes: bool) -> Option<(usize, usize)> {
+    let split = multi_statements::split_command(command, Quoting { has_backslash_escapes, has_ansi_quotes })?;
+    Some((split.end, split.next))
+}
+
+#[pyfunction]
+pub fn renumber_packets(packets: &[u8], sequence: u8) -> (Vec<u8>, u8) {
+    let mut packets = packets.to_vec();
+    let next = multi_statements::renumber_packets(&mut packets, sequence);
+    (packets, next)
 }
 
 /// Returns the fields of `Folded` in `core/types.py`. `execution` has the body and the types of a COM_STMT_EXECUTE.

@@ -94,8 +94,8 @@ mod _native {
         index_check::IndexCheck,
         install::{InstalledRecords, Installer},
         literals::{
-            fold_long_statement, fold_statement, quote_with_backticks, read_plain_parameters, split_literals,
-            unpack_units,
+            fold_long_statement, fold_statement, quote_with_backticks, read_plain_parameters, renumber_packets,
+            split_command, split_literals, unpack_units,
         },
         locks::{Locks, list_lock_modes},
         page_waits::{MissedPages, call_without_waiting},

@@ -80,8 +80,10 @@ impl Routine {
         step: Option<StepFields>,
         reads: Vec<String>,
         values: &SessionValues,
+        shape: Option<&str>,
     ) -> PyResult<bool> {
-        Ok(self.0.steps[position][locks].add(step.map(build_step).transpose()?, &reads, &values.0))
+        let (step, rules) = (step.map(build_step).transpose()?, shape.map(parse).transpose()?);
+        Ok(self.0.steps[position][locks].add(step, &reads, rules, &values.0))
     }
 
     fn find_variant(&self, position: usize, locks: usize, values: &SessionValues) -> Option<usize> {

@@ -80,7 +80,7 @@ impl Session {
         runner.scope = scope.into();
     }
 
-    #[pyo3(signature = (transaction, last_statement_id, statement_room, modes = (false, None, None), may_reset = false))]
+    #[pyo3(signature = (transaction, last_statement_id, statement_room, modes = (false, None, None), may_reset = false, allows_multi_statements = false))]
     fn enter(
         &self,
         transaction: Option<&Transaction>,
@@ -88,12 +88,13 @@ impl Session {
         statement_room: usize,
         modes: Modes,
         may_reset: bool,
+        allows_multi_statements: bool,
     ) -> PyResult<()> {
         let (is_autocommit, next) = parse_modes(modes)?;
         let runner = &mut self.lock().runner;
         runner.transaction = transaction.map(|transaction| transaction.handle.clone());
         (runner.prepared.last_id, runner.prepared.room) = (last_statement_id, statement_room);
-        (runner.next, runner.may_reset) = (next, may_reset);
+        (runner.next, runner.may_reset, runner.allows_multi_statements) = (next, may_reset, allows_multi_statements);
         runner.set_autocommit_flag(is_autocommit);
         Ok(())
     }
@@ -164,8 +165,16 @@ impl Session {
         (last_id, changes.iter().map(convert).collect::<Vec<_>>()).into_pyobject(py)
     }
 
-    fn execute<'py>(&self, py: Python<'py>, command: &[u8], is_replicated_read: bool) -> Option<Bound<'py, PyBytes>> {
+    #[pyo3(signature = (command, is_replicated_read, has_more_results = false))]
+    fn execute<'py>(
+        &self,
+        py: Python<'py>,
+        command: &[u8],
+        is_replicated_read: bool,
+        has_more_results: bool,
+    ) -> Option<Bound<'py, PyBytes>> {
         let mut connection = self.lock();
+        connection.runner.has_more_results = has_more_results;
         connection.runner.is_replicated_read = is_replicated_read;
         let response = connection.run_inline(&self.core, command);
         connection.runner.is_replicated_read = false;
@@ -230,7 +239,7 @@ impl Session {
     }
 
     fn leave<'py>(&self, py: Python<'py>, is_killed: bool) -> PyResult<Bound<'py, PyTuple>> {
-        let Departure { effects, transaction, commit, failed, unread, unsent, is_broken, declined } =
+        let Departure { effects, transaction, commit, failed, unread, unsent, is_broken, declined, continuation } =
             self.lock().leave(&self.core, is_killed);
         let Effects { statements, row_count, found_rows, last_insert_id, commit_lsn, warned, resets } = effects;
         let transaction = transaction.map(|handle| {
@@ -255,6 +264,7 @@ impl Session {
             unsent,
             is_broken,
             declined.and_then(Declined::name),
+            continuation,
         )
             .into_pyobject(py)
     }

@@ -2,10 +2,13 @@
 
 use std::sync::Arc;
 
+use bumpalo::Bump;
 use pyo3::prelude::*;
-use pyo3::types::PyTuple;
+use pyo3::types::{PyString, PyTuple};
 
 use super::convert::{encode_value, to_object};
+use super::plan::to_value_error;
+use crate::command::routine::dynamic_sql::TextSource;
 use crate::context::session_values::{self, Name, StatementScope, UserVariable, VariableType};
 use crate::values::{Value, Values};
 
@@ -21,6 +24,13 @@ impl From<ScopeFields> for StatementScope {
 
 #[pyclass(frozen)]
 pub struct SessionValues(pub Arc<session_values::SessionValues>);
+
+impl SessionValues {
+    pub fn list_types(&self, names: Vec<Name>) -> Vec<(Name, VariableType)> {
+        let variables = self.0.variables.lock().unwrap();
+        names.into_iter().map(|name| (name.clone(), variables.get_type(&name).clone())).collect()
+    }
+}
 
 #[pymethods]
 impl SessionValues {
@@ -39,6 +49,10 @@ impl SessionValues {
         Ok(())
     }
 
+    fn has_values(&self, names: Vec<Name>) -> bool {
+        self.list_types(names).iter().all(|(_, kind)| *kind != VariableType::Other)
+    }
+
     fn hide(&self, name: &str) {
         let variable = UserVariable { kind: VariableType::Other, data: Vec::new() };
         self.0.variables.lock().unwrap().replace(name, Some(variable));
@@ -48,11 +62,31 @@ impl SessionValues {
         self.0.variables.lock().unwrap().replace(name, None);
     }
 
-    fn take_changes<'py>(&self, py: Python<'py>) -> PyResult<Vec<Bound<'py, PyTuple>>> {
-        let changes = self.0.variables.lock().unwrap().take_changes();
-        let convert = |(name, UserVariable { kind, data }): &(Name, UserVariable)| {
-            let collation = if let VariableType::Text { collation } = kind { collation.as_deref() } else { None };
-            (&**name, to_object(py, Values(data).next().unwrap_or(Value::Null))?, collation).into_pyobject(py)
+    fn set_statement(&self, name: &str, sql: &Bound<PyString>, origin: &str) {
+        match sql.to_str().ok().and_then(|sql| UserVariable::try_new_statement(Value::Text(sql.as_bytes()), origin)) {
+            None => self.hide(name),
+            statement => self.0.variables.lock().unwrap().replace(name, statement),
+        }
+    }
+
+    fn read_literals<'py>(&self, py: Python<'py>, source: &str) -> PyResult<Option<(Vec<Bound<'py, PyAny>>, bool)>> {
+        let (source, arena) = (serde_json::from_str::<TextSource>(source).map_err(to_value_error)?, Bump::new());
+        let Some(((_, has_unusual_spelling), literals)) = source.read(&self.0, &arena) else { return Ok(None) };
+        let literals = literals.iter().map(|&value| to_object(py, value)).collect::<PyResult<_>>()?;
+        Ok(Some((literals, has_unusual_spelling)))
+    }
+
+    #[pyo3(signature = (of_statements = false))]
+    fn take_changes<'py>(&self, py: Python<'py>, of_statements: bool) -> PyResult<Vec<Bound<'py, PyTuple>>> {
+        let changes = self.0.variables.lock().unwrap().take_changes(of_statements);
+        let convert = |(name, variable): &(Name, Option<UserVariable>)| {
+            let detail = match variable.as_ref().map(|it| &it.kind) {
+                Some(VariableType::Text { collation }) => collation.as_deref(),
+                Some(VariableType::Statement { origin }) => Some(&**origin),
+                _ => None,
+            };
+            let value = variable.as_ref().and_then(|it| Values(&it.data).next());
+            (&**name, to_object(py, value.unwrap_or(Value::Null))?, detail).into_pyobject(py)
         };
         changes.iter().map(convert).collect()
     }

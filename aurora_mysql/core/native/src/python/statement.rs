@@ -11,6 +11,7 @@ use super::convert::{encode_row, to_tuple, untag};
 use super::literals::{decode_sql, encode_sql};
 use super::plan::Plan;
 use super::postgresql::PostgresqlCommand;
+use super::session_values::SessionValues;
 use crate::postgresql::literals::make_key;
 use crate::session::column_names::ColumnName;
 use crate::session::postgresql::Interface;
@@ -35,6 +36,7 @@ struct TemplateFields<'py> {
     names: Vec<(usize, Vec<String>, Vec<usize>, bool)>,
     names_columns: bool,
     max_folded_byte: Option<u8>,
+    variables: Option<(Vec<String>, Bound<'py, SessionValues>)>,
 }
 
 fn parse_action(action: &Bound<PyAny>) -> PyResult<Action> {
@@ -78,6 +80,7 @@ impl Statement {
             max_folded_byte,
             same_length,
             names,
+            variables,
         } = template;
         if given.iter().chain(&pinned).chain(&sized).any(|&position| position >= params.len()) {
             return Err(PyValueError::new_err("no such parameter"));
@@ -96,6 +99,7 @@ impl Statement {
             names_columns,
             max_folded_byte,
             same_length,
+            variables: variables.map(|(names, values)| values.get().list_types(names)).unwrap_or_default(),
             names: names
                 .into_iter()
                 .map(|(column, texts, literals, uses_value)| ColumnName { column, texts, literals, uses_value })

@@ -17,6 +17,7 @@ use crate::context::{Attempt, Declined};
 use crate::locks::Waker;
 use crate::postgresql::messages::measure_request;
 use crate::transaction::Handle;
+use crate::wire::multi_statements::{Split, renumber_packets};
 use crate::wire::packet::HEADER_BYTES;
 use crate::wire::protocol::{Frame, append_packet, read_frame};
 use crate::wire::socket::Socket;
@@ -41,6 +42,8 @@ pub struct Departure {
     pub is_broken: bool,
     /// Why the core has not run the session's next command, if it has seen one.
     pub declined: Option<Declined>,
+    /// For a command with several statements that has begun: the next packet's number, and a command with the rest.
+    pub continuation: Option<(u8, Vec<u8>)>,
 }
 
 pub struct Connection {
@@ -58,6 +61,10 @@ pub struct Connection {
     input: Vec<u8>,
     /// The length of a PostgreSQL session's running request, which later messages don't change.
     request_bytes: Option<usize>,
+    /// Set while the running statement is not the last of its command.
+    split: Option<Split>,
+    /// The number of the next packet, once some of the command's statements have their responses.
+    sequence: Option<u8>,
     unsent: Vec<u8>,
 }
 
@@ -74,6 +81,8 @@ impl Connection {
             wait_error: None,
             input: Vec::new(),
             request_bytes: None,
+            split: None,
+            sequence: None,
             unsent: Vec::new(),
         }
     }
@@ -110,7 +119,7 @@ impl Connection {
     pub fn attach(&mut self, socket: Socket, worker: Arc<Worker>, link: Option<Link>) -> std::io::Result<()> {
         worker.watch(&socket.descriptor, self.id.0)?;
         (self.socket, self.is_watched, self.runner.is_routed) = (Some((socket, worker)), true, link.is_some());
-        self.link = link;
+        (self.link, self.runner.has_more_results) = (link, false);
         Ok(())
     }
 
@@ -197,7 +206,12 @@ impl Connection {
             Frame::Unusual => Err(Declined::NotCompiled),
             Frame::Command(command) => {
                 self.request_bytes = self.runner.postgresql.is_some().then_some(command.len());
-                self.runner.run(core, command, response, waker)
+                // The event loop splits the commands that it has read.
+                if self.socket.is_some() && self.runner.wait.is_none() {
+                    self.split = self.runner.split_command(command);
+                    self.runner.has_more_results = self.split.is_some();
+                }
+                self.runner.run(core, self.split.map_or(command, |split| &command[..split.end]), response, waker)
             }
         };
         match (result, &self.runner.wait) {
@@ -210,7 +224,7 @@ impl Connection {
                 }
                 return self.try_submit(core);
             }
-            (_, None) => self.remove_command(),
+            (_, None) => self.complete_statement(response),
         }
         result.is_ok()
     }
@@ -239,8 +253,13 @@ impl Connection {
     fn finish_commit(&mut self, core: &Core) -> Option<Vec<u8>> {
         let lsn = self.get_ticket()?.get_visible_lsn()?;
         let mut response = Vec::with_capacity(64);
-        self.runner.finish_commit(core, first_command(&self.input, self.request_bytes), &mut response, lsn);
-        self.remove_command();
+        self.runner.finish_commit(
+            core,
+            first_statement(&self.input, self.request_bytes, self.split),
+            &mut response,
+            lsn,
+        );
+        self.complete_statement(&mut response);
         Some(response)
     }
 
@@ -261,7 +280,11 @@ impl Connection {
     /// Returns the record of the statement that waits for a lock or its commit, if there is one.
     pub fn describe_waiting(&self) -> Option<Record> {
         let (Wait::Commit { statement, .. } | Wait::Retry { statement, .. }) = self.runner.wait.as_ref()?;
-        Some(self.runner.describe(statement, first_command(&self.input, self.request_bytes), self.runner.measure(0, 0)))
+        Some(self.runner.describe(
+            statement,
+            first_statement(&self.input, self.request_bytes, self.split),
+            self.runner.measure(0, 0),
+        ))
     }
 
     /// Gives up the socket. A command is undone unless its commit is in flight.
@@ -303,18 +326,27 @@ impl Connection {
         self.runner.cancel(core);
         self.runner.spend_next();
         let transaction = self.runner.transaction.take();
-        let mut commit = None;
+        let (mut commit, mut has_rest) = (None, failed.is_none());
         if let Some(Wait::Commit { statement, written, ticket: Some(ticket) }) = submitted {
             let mut response = Vec::new();
             let measurement = self.runner.acknowledge(&statement, &written, &mut response);
             self.runner.effects.statements += 1;
-            commit = Some((
-                ticket.number,
-                response,
-                self.runner.describe(&statement, first_command(&self.input, self.request_bytes), measurement),
-            ));
-            self.remove_command();
+            let command = first_statement(&self.input, self.request_bytes, self.split);
+            commit = Some((ticket.number, response, self.runner.describe(&statement, command, measurement)));
+            if let Some(split) = self.split {
+                self.sequence.get_or_insert(1);
+                self.remove_statement(split);
+            } else {
+                self.remove_command();
+                has_rest = false;
+            }
         }
+        let continuation = self.sequence.take().map(|sequence| {
+            let rest = if has_rest { first_command(&self.input, None).to_vec() } else { Vec::new() };
+            self.input.drain(..if has_rest { HEADER_BYTES + rest.len() } else { 0 });
+            (sequence, rest)
+        });
+        (self.split, self.runner.has_more_results) = (None, false);
         let input = std::mem::take(&mut self.input);
         self.request_bytes = None;
         Departure {
@@ -326,6 +358,7 @@ impl Connection {
             unsent: std::mem::take(&mut self.unsent),
             is_broken: self.is_broken,
             declined,
+            continuation,
         }
     }
 
@@ -343,6 +376,25 @@ impl Connection {
     fn try_send(&mut self, data: &[u8]) -> bool {
         self.unsent = self.socket.as_ref().expect("only a session with a socket responds").0.send(data);
         self.unsent.is_empty()
+    }
+
+    /// Removes the statement that has its `response` from the input, and numbers that after those of its command.
+    fn complete_statement(&mut self, response: &mut [u8]) {
+        if self.split.is_some() || self.sequence.is_some() {
+            let next = renumber_packets(response, self.sequence.unwrap_or(1));
+            self.sequence = self.split.map(|_| next);
+        }
+        match self.split.take() {
+            Some(split) => self.remove_statement(split),
+            None => self.remove_command(),
+        }
+    }
+
+    /// Makes the first command of the input one with only its other statements.
+    fn remove_statement(&mut self, split: Split) {
+        let length = first_command(&self.input, None).len() - (split.next - 1);
+        self.input.drain(HEADER_BYTES + 1..HEADER_BYTES + split.next);
+        self.input[..3].copy_from_slice(&length.to_le_bytes()[..3]);
     }
 
     fn remove_command(&mut self) {
@@ -363,6 +415,11 @@ impl Connection {
             worker.unwatch(&socket.descriptor);
         }
     }
+}
+
+fn first_statement(input: &[u8], request_bytes: Option<usize>, split: Option<Split>) -> &[u8] {
+    let command = first_command(input, request_bytes);
+    split.map_or(command, |split| &command[..split.end])
 }
 
 fn first_command(input: &[u8], request_bytes: Option<usize>) -> &[u8] {

@@ -28,9 +28,11 @@ use crate::transaction::context::Context;
 use crate::transaction::{Handle, Isolation, Options};
 use crate::values::Value;
 use crate::wire::literals::Query;
+use crate::wire::multi_statements::{Quoting, Split, split_command};
 use crate::wire::protocol::{
     COM_PING, COM_QUERY, COM_STMT_CLOSE, COM_STMT_EXECUTE, COM_STMT_PREPARE, STATUS_AUTOCOMMIT, STATUS_IN_TRANSACTION,
-    STATUS_NO_BACKSLASH_ESCAPES, STATUS_READ_ONLY, append_eof, append_ok, read_parameters, split_parameters,
+    STATUS_MORE_RESULTS, STATUS_NO_BACKSLASH_ESCAPES, STATUS_READ_ONLY, append_eof, append_ok, read_parameters,
+    split_parameters,
 };
 
 /// The settings of a `SessionState`. In a session's copy, the cache and the status flags follow its transactions.
@@ -127,6 +129,10 @@ pub struct Runner {
     pub allows_only_reads: bool,
     /// Python has found that the command reads only replicated data.
     pub is_replicated_read: bool,
+    /// The client may send several statements in one command.
+    pub allows_multi_statements: bool,
+    /// Another statement of the same command follows the running one.
+    pub has_more_results: bool,
 }
 
 impl Runner {
@@ -156,6 +162,8 @@ impl Runner {
             is_routed: false,
             allows_only_reads: false,
             is_replicated_read: false,
+            allows_multi_statements: false,
+            has_more_results: false,
         }
     }
 
@@ -378,7 +386,9 @@ impl Runner {
         if self.settings.status & STATUS_NO_BACKSLASH_ESCAPES != 0 && command.contains(&b'\\') {
             return None;
         }
-        let serves = |one: &&Arc<Statement>| one.template.accepts(&given);
+        let serves = |one: &&Arc<Statement>| {
+            one.template.accepts(&given) && one.template.accepts_variables(self.values.as_deref())
+        };
         let find = || self.settings.cache.by_key.read().unwrap().get(&query.key)?.iter().find(serves).cloned();
         Some((resumed.or_else(find)?, given))
     }
@@ -394,9 +404,10 @@ impl Runner {
         let prepared = self.prepared.update_types(u32::from_le_bytes(*id), body)?;
         let values = read_parameters(body, &prepared.types).filter(|all| all.len() == prepared.parameter_count)?;
         let bind = |one: &Arc<Statement>| one.template.to_literals(&values, arena).map(|given| (one.clone(), given));
+        let has_variables = |one: &&Arc<Statement>| one.template.accepts_variables(self.values.as_deref());
         match resumed {
             Some(statement) => bind(&statement),
-            None => prepared.text.variants.read().unwrap().iter().find_map(bind),
+            None => prepared.text.variants.read().unwrap().iter().filter(has_variables).find_map(bind),
         }
     }
 
@@ -420,6 +431,7 @@ impl Runner {
         let has_programs = !plan.links.programs.is_empty();
         require(!(has_programs && self.next.is_set()), Declined::SessionState)?;
         self.has_used_tables = plan.uses_tables() || has_programs;
+        let more_results = self.describe_more_results();
         let is_autocommit = status & STATUS_AUTOCOMMIT != 0 || !self.has_used_tables;
         let handle = self.transaction.take().unwrap_or_else(|| self.begin(core, is_autocommit, false));
         let (page_waker, handle) = (self.allow_page_wait(waker), &*self.transaction.insert(handle));
@@ -427,7 +439,7 @@ impl Runner {
         let may_wait = lock_timeout.is_some() && (flags.may_call_python || !plan.calls_python());
         let mut context = Context::new(&core.shared, handle, flags, may_wait.then_some(waker));
         context.session = self.values.as_deref().map(|values| SessionView::new(values, Some(&self.scope)));
-        let status = status | describe_status(context.options);
+        let status = status | describe_status(context.options) | more_results;
         (context.flags.status, context.flags.deprecates_eof) = (status, deprecates_eof);
         let start = out.len();
         let sequence = statement.append_header(out, status, deprecates_eof);
@@ -447,7 +459,18 @@ impl Runner {
 
     pub(super) fn status(&self) -> u16 {
         let open = self.transaction.as_ref().map(|handle| handle.lock().unwrap().options);
-        self.settings.status | open.map_or(0, describe_status)
+        self.settings.status | open.map_or(0, describe_status) | self.describe_more_results()
+    }
+
+    fn describe_more_results(&self) -> u16 {
+        if self.has_more_results { STATUS_MORE_RESULTS } else { 0 }
+    }
+
+    /// Returns where the first statement of a command ends, if others follow that may run separately.
+    pub(super) fn split_command(&self, command: &[u8]) -> Option<Split> {
+        let has_backslash_escapes = self.settings.status & STATUS_NO_BACKSLASH_ESCAPES == 0;
+        let quoting = Quoting { has_backslash_escapes, has_ansi_quotes: self.settings.cache.has_ansi_quotes };
+        (self.allows_multi_statements && !self.is_routed).then(|| split_command(command, quoting))?
     }
 }
 

@@ -4,6 +4,7 @@ use bumpalo::Bump;
 
 use super::column_names::ColumnName;
 use crate::collation::has_only_bytes_up_to;
+use crate::context::session_values::{Name, SessionValues, VariableType};
 use crate::folding::Folded;
 use crate::values::decimal::split_decimal;
 use crate::values::{Value, Values};
@@ -36,6 +37,8 @@ pub struct Template {
     pub names_columns: bool,
     /// Set for the plan of a folded statement. A text with a larger byte is outside the session's character set.
     pub max_folded_byte: Option<u8>,
+    /// The user variables that the plan reads, and the types that they must have.
+    pub variables: Vec<(Name, VariableType)>,
 }
 
 impl Template {
@@ -52,6 +55,14 @@ impl Template {
                 && (!self.sized.contains(at) || measure(samples[*at]) == measure(value))
                 && (!self.same_length.contains(at) || count_chars(samples[*at]) == count_chars(value))
         })
+    }
+
+    /// Returns true if the plan serves a session's user variables.
+    pub fn accepts_variables(&self, session: Option<&SessionValues>) -> bool {
+        let has_type = |(name, kind): &(Name, VariableType)| {
+            session.is_some_and(|values| values.variables.lock().unwrap().get_type(name) == kind)
+        };
+        self.variables.iter().all(has_type)
     }
 
     /// Returns true if the plan serves the sample of a folded statement, and all that the sample stands for.

@@ -4,6 +4,7 @@ pub mod literal_kinds;
 pub mod literals;
 pub mod machine_tls;
 pub mod msgpack;
+pub mod multi_statements;
 pub mod packet;
 pub mod protocol;
 pub mod quoted_names;

@@ -17,6 +17,7 @@ pub const COM_STMT_CLOSE: u8 = 0x19;
 
 pub const STATUS_IN_TRANSACTION: u16 = 1;
 pub const STATUS_AUTOCOMMIT: u16 = 2;
+pub const STATUS_MORE_RESULTS: u16 = 8;
 pub const STATUS_NO_BACKSLASH_ESCAPES: u16 = 512;
 pub const STATUS_READ_ONLY: u16 = 8192;
 

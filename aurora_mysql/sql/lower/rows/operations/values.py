@@ -41,6 +41,12 @@ def _make_instant_text(_: RowContext, e: Expr) -> Expr:
     return call(e.type, opcodes.String.CONCAT, to_text(utc), offset)
 
 
+@expands("propertyeq")
+def _take_assigned_value(_: RowContext, e: Expr) -> Expr:
+    """Return the value of an item that `AssigningQuery` assigns. Any other assignment is a call of Python."""
+    return e.args[0]
+
+
 @expands("program_variable")
 def _make_program_variable(context: RowContext, e: Expr) -> Expr:
     (value,) = e.args

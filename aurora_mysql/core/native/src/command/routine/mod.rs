@@ -8,12 +8,13 @@
 
 mod call;
 pub mod code;
+pub mod dynamic_sql;
 pub mod frame;
 pub mod links;
 mod results;
 mod run;
 pub mod step;
-mod user_targets;
+pub mod user_targets;
 mod variants;
 
 pub use call::{append_computed, call_procedure, list_arguments};

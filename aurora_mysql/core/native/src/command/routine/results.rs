@@ -7,9 +7,7 @@ use crate::context::{Attempt, Declined, MAX_RESPONSE_BYTES, ResultSets, require}
 use crate::exec::output::Output;
 use crate::values::Row;
 use crate::wire::packet::HEADER_BYTES;
-use crate::wire::protocol::{append_eof, append_packet};
-
-const STATUS_MORE_RESULTS: u16 = 8;
+use crate::wire::protocol::{STATUS_MORE_RESULTS, append_eof, append_packet};
 
 #[derive(Deserialize)]
 pub struct ResultFormat {

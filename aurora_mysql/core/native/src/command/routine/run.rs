@@ -7,9 +7,10 @@ use bumpalo::Bump;
 
 use super::call::Client;
 use super::code::{Condition, Operation};
+use super::dynamic_sql::Shape;
 use super::frame::{Cursor, Diagnostics, Frame};
 use super::links::find_read_locks;
-use super::step::{Action, Part, Routine, Step, Target};
+use super::step::{Action, Part, PreparedText, Routine, Step, Target};
 use super::user_targets::UserTarget;
 use crate::command::{find_rows, with_arena};
 use crate::context::{Attempt, Declined, Outcome, SessionFlags, require};
@@ -99,10 +100,10 @@ impl<'a> Session<'a> {
             }
             Run | JumpUnless(_) | Return | Open(_) | Fetch(_) => {
                 let values = context.session.ok_or(Declined::Program)?.values;
-                let step =
-                    routine.steps[position][self.locks as usize].find(values).and_then(|(_, it)| it.step.as_ref());
-                let (step, results) = (step.ok_or(Declined::Program)?, self.flags.results);
-                with_arena(|arena| self.run_step(context, routine, frame, step, arena))
+                let (_, variant) =
+                    routine.steps[position][self.locks as usize].find(values).ok_or(Declined::Program)?;
+                let (step, results) = (variant.step.as_ref().ok_or(Declined::Program)?, self.flags.results);
+                with_arena(|arena| self.run_step(context, routine, frame, (step, variant.shape.as_ref()), arena))
                     .inspect_err(|_| self.flags.results = results)?
             }
             Close(_) | Reset { .. } => Ending::Done,
@@ -131,11 +132,17 @@ impl<'a> Session<'a> {
         context: &Context,
         routine: &Routine,
         frame: &mut Frame,
-        step: &Step,
+        (step, shape): (&Step, Option<&Shape>),
         arena: &Bump,
     ) -> Attempt<Ending> {
-        let first = step.parts.first().ok_or(Declined::Program);
-        let values = first.map_or(Ok(&[][..]), |part| routine.list_parameters(frame, part, arena))?;
+        let (first, session) = (step.parts.first().ok_or(Declined::Program), context.session.ok_or(Declined::Program)?);
+        let mut values = first.map_or(Ok(&[][..]), |part| routine.list_parameters(frame, part, arena))?;
+        if let (Some(shape), Ok(part)) = (shape, first) {
+            values = shape
+                .fill(values, session.values, arena)
+                .filter(|it| part.command.accepts(it))
+                .ok_or(Declined::Value)?;
+        }
         self.charge(values.iter().map(|value| 1 + value.count_bytes() / BYTES_PER_WORK).sum());
         let row_count = match (&step.action, &routine.code.instructions[frame.position].operation) {
             (Action::Test, _) => {
@@ -197,6 +204,14 @@ impl<'a> Session<'a> {
                 self.locks = find_read_locks(context, begins);
                 0
             }
+            (Action::Prepare { name, text, origin }, _) => {
+                let sql = match text {
+                    PreparedText::Variable(variable) => session.read(variable, arena).ok_or(Declined::Program)?,
+                    PreparedText::Constant(sql) => Value::Text(sql.as_bytes()),
+                };
+                session.values.prepare(name, sql, origin).map(|()| 0)?
+            }
+            (Action::Deallocate(name), _) => session.values.deallocate(name).map(|()| 0)?,
             (Action::Open(_), _) => return Err(Declined::Program),
         };
         self.diagnostics.replace(None);
@@ -281,6 +296,7 @@ impl<'a> Session<'a> {
         self.enter(context, part, |session, inner| {
             let state = find_rows(program, inner, arena, values)?;
             session.flags.results.found_rows = Some(state.count_found_rows());
+            part.command.assign_variables(context, state.get_result())?;
             consume(session, state.get_result())
         })
     }

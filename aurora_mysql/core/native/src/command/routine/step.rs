@@ -13,7 +13,7 @@ use super::user_targets::UserTarget;
 use super::variants::Variants;
 use crate::command::mysql::Command;
 use crate::context::panics::contain;
-use crate::context::session_values::StatementScope;
+use crate::context::session_values::{Name, StatementScope};
 use crate::context::{Attempt, Declined, Tag, require};
 use crate::values::zone::Zone;
 use crate::values::{DAY_US, Row, Value, Values, is_calendar_day};
@@ -64,6 +64,19 @@ pub enum Action {
     },
     Begin,
     Commit,
+    /// Gives a named statement its text, which the step's shape shows to be valid.
+    Prepare {
+        name: Name,
+        text: PreparedText,
+        origin: String,
+    },
+    Deallocate(Name),
+}
+
+#[derive(Deserialize)]
+pub enum PreparedText {
+    Variable(Name),
+    Constant(String),
 }
 
 /// A command, each of whose parameters is a variable or a constant.
