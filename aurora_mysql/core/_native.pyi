@@ -73,6 +73,7 @@ type _Departure = tuple[
     bytes,
     bool,
     str | None,
+    tuple[int, bytes] | None,
 ]
 type _RelayDeparture = tuple[
     tuple[bytes, bytes],

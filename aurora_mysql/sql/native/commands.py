@@ -29,7 +29,7 @@ from aurora_mysql.sql.native.command_output import describe_output
 from aurora_mysql.sql.native.user_targets import describe_user_target
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.parse.variable_references import referenced_names
-from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.result import ResultColumn, Value
 from aurora_mysql.sql.routines.call import list_byte_parameters, resolve_call
 from aurora_mysql.sql.routines.compiled import CompiledProgram, Link, build_links, get_runner
 from aurora_mysql.sql.routines.function import link_function
@@ -225,6 +225,11 @@ def list_set_targets(plan: Plan) -> list[str]:
 def list_into_names(plan: Plan) -> Sequence[str]:
     """Return the user variables that take a query's row, which the client then doesn't get."""
     return plan.into if isinstance(plan, SelectPlan | LockingQuery) else ()
+
+
+def get_sent_columns(plan: Plan) -> list[ResultColumn] | None:
+    """Return the columns of the client's result set, or None if it gets only an OK packet."""
+    return None if list_into_names(plan) else plan.columns
 
 
 def get_program(plan: Plan) -> RowProgram | None:

@@ -25,7 +25,7 @@ from aurora_mysql.sql.context.statement_record import StatementShape
 from aurora_mysql.sql.context.statistics.native_statistics import StatementTag
 from aurora_mysql.sql.context.statistics.statement_stats import counter_of
 from aurora_mysql.sql.native.command_output import ResultFormat, describe_columns, require_spelling
-from aurora_mysql.sql.native.commands import build_command, find_max_byte, require_native_hints
+from aurora_mysql.sql.native.commands import build_command, find_max_byte, get_sent_columns, require_native_hints
 from aurora_mysql.sql.parse.bound_values import bind
 from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
 from aurora_mysql.sql.parse.portability.scan import find_form_warnings
@@ -174,7 +174,7 @@ class FoldedStatements:
         plan, pinned, sized, links = build_command(
             cached.plan, ctx, params, charset, len(warnings), is_binary=is_binary
         )
-        columns, header = cached.plan.columns, None
+        columns, header = get_sent_columns(cached.plan), None
         template = Template(
             tuple(folded.literals),
             pinned=list(pinned | cached.pinned_params),

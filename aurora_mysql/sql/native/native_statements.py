@@ -30,7 +30,7 @@ from aurora_mysql.sql.native.commands import (
     CALL_CONSTANTS,
     build_call,
     build_command,
-    list_into_names,
+    get_sent_columns,
     list_set_targets,
     require_native_hints,
 )
@@ -319,7 +319,7 @@ class NativeStatements:
             names = [name for name, *_ in cached.variable_types]
             require(ctx.user_variables.native.has_values(names), PythonReason.DATA_TYPE)
             template = template._replace(variables=(names, ctx.user_variables.native))
-        columns = None if list_into_names(cached.plan) else known.columns or cached.plan.columns
+        columns = get_sent_columns(cached.plan) and (known.columns or cached.plan.columns)
         if columns is not None and known.columns is None and cached.headings:
             columns, template = describe_columns(columns, cached.headings, statement, template, len(params))
             require_spelling(cached.spelling, statement, sql, template)

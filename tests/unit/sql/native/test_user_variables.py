@@ -116,6 +116,17 @@ def test_a_query_without_tables_leaves_no_transaction_open(twins: Twins, sql) ->
     assert [twins.native.run(sql)[-1][3] & STATUS_IN_TRANS for _ in range(_WARM_UP_RUNS)] == [0] * _WARM_UP_RUNS
 
 
+@pytest.mark.parametrize("is_binary", [False, True])
+@pytest.mark.parametrize("start", ["SELECT COUNT(*) INTO @v", "SELECT @v := MAX(i)"])
+def test_lists_of_any_length_share_a_plan(twins: Twins, start, is_binary) -> None:
+    twins.set_up(*_SCHEMA)
+    for count in range(2, 3 + 2 * _WARM_UP_RUNS):
+        sql = f"{start} FROM t WHERE id IN ({', '.join('?' * count)})"
+        is_native = twins.compare(sql, range(2, 2 + count), is_binary=is_binary)
+        twins.compare(_SHOW)
+    assert is_native == ("INTO" in start)  # := is deprecated syntax, for which lists are not folded
+
+
 def test_a_long_result_assigns_its_last_row(twins: Twins) -> None:
     digits = "(" + " UNION ALL ".join(f"SELECT {n} n" for n in range(10)) + ")"
     tables = ", ".join(f"{digits} {name}" for name in "abcde")
