@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import fields, replace
 from functools import partial
-from itertools import pairwise
 
 from aurora_mysql.catalog.model import Catalog, View
 from aurora_mysql.catalog.name_case import lower_for_search
@@ -45,6 +44,7 @@ from aurora_mysql.sql.planning.long_statements import (
     try_convert_placeholders,
     try_fold_tokens,
 )
+from aurora_mysql.sql.planning.read_variables import ReadVariables
 from aurora_mysql.sql.planning.threads import PlanningThreads
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statements.dispatch.planners import plan_text
@@ -52,7 +52,7 @@ from aurora_mysql.sql.statements.dispatch.statements import plan_parameterized
 from aurora_mysql.sql.statements.dml.scanned_insert import ScannedInsert
 from aurora_mysql.sql.statements.select.explain.traditional import scans_table
 from aurora_mysql.sql.statements.transactions import statements
-from aurora_mysql.sql.type_rules.literals import VariableTypes, describe_variables
+from aurora_mysql.sql.type_rules.literals import describe_variables
 
 #: Longer SQL text is tokenized and planned off the event loop (see :mod:`planning_threads`).
 LONG_SQL_THRESHOLD = 8_192
@@ -88,6 +88,7 @@ class Planning:
         self._plans = PlanCache(self.memory)
         self._list_lengths = ListLengths()
         self._threads = PlanningThreads()
+        self._variables = ReadVariables(services.engine)
         #: The catalog's views at the last check, and the names of the long ones.
         self._views: object = None
         self._long_views = frozenset[str]()
@@ -206,7 +207,7 @@ class Planning:
         cached, params = await self._plan_any(ctx, sample, ())
         if (plan := ScannedInsert.try_create(cached.plan, sample.rows, cached.pinned_params)) is None:
             return None
-        return replace(cached, plan=plan), params
+        return replace(cached, plan=plan, variable_types=()), params
 
     async def _try_plan_folded(self, ctx: SessionContext, statement: Statement) -> Planned | None:
         """Return the plan for lists of any length and its parameters, or None if the statement needs its own."""
@@ -222,7 +223,7 @@ class Planning:
 
     async def _plan_any(self, ctx: SessionContext, statement: Statement, levels: tuple[int, ...]) -> Planned:
         # Only `plan` knows the types of user variables.
-        if self._is_expensive(statement) or (ctx.client.is_background and not _list_variable_types(ctx, statement)):
+        if self._is_expensive(statement) or (ctx.client.is_background and not self._variables.describe(ctx, statement)):
             return await self._plan_in_thread(ctx, statement, levels)
         return self.plan(ctx, statement, levels)
 
@@ -236,7 +237,7 @@ class Planning:
             plan_ctx = self._begin_plan(ctx, statement, ())
             return self._cache_plan(plan_ctx, _build_plan(None, statement, plan_ctx, ctx), None), plan_ctx.params
         shape = parameterize(statement)
-        variables = _list_variable_types(ctx, statement)
+        variables = self._variables.describe(ctx, statement)
         key, cached = self._find_plan(ctx, statement, shape, (levels, *variables))
         if cached is None:
             plan_ctx = self._begin_plan(ctx, statement, shape.params)
@@ -326,6 +327,7 @@ class Planning:
         cached = CachedPlan(plan, plan_ctx.needs.collect(), not plan_ctx.single_use, dependencies=plan_ctx.dependencies)
         cached.scans_table, cached.hint_warnings = plan_ctx.scans_table, plan_ctx.hint_warnings
         if key is None or plan_ctx.single_use:
+            cached.pinned_params = frozenset(plan_ctx.pinned_params if plan.is_ddl else ())
             return cached
         headings = add_sized_columns(plan_ctx.headings, plan.columns or ())
         if headings and any(isinstance(value, tuple) for value in plan_ctx.params):
@@ -375,18 +377,6 @@ class Planning:
         if len(cached.allowed_for) >= MAX_CACHED_CHECKS:
             cached.allowed_for.clear()  # most entries are for older catalog versions
         cached.allowed_for.add(check_key)
-
-
-def _list_variable_types(ctx: SessionContext, statement: Statement) -> VariableTypes:
-    """Describe the user variables that a query reads. A plan that reads any other is not cached."""
-    if statement.type != "SELECT" or "@" not in statement.text or statement.typed_variables:
-        return ()
-    names, is_in_into = set[str](), False
-    for token, following in pairwise([*statement.tokens, ""]):
-        is_in_into = token.upper() == "INTO" or (is_in_into and token.startswith(("@", ",")))
-        if token.startswith("@") and token[1:].isidentifier() and following != ":=" and not is_in_into:
-            names.add(token[1:].lower())
-    return tuple([one for one in describe_variables(sorted(names), ctx.user_variables) if one[-1] is not None])
 
 
 def _parameterize_and_hash(statement: Statement) -> Fingerprint:

@@ -49,7 +49,11 @@ def plan_ddl(statement: Statement, plan_ctx: PlanContext) -> Plan:
     """
     text, kind = statement.text, _find_object_kind(statement.tokens)
     if statement.type == "TRUNCATE" or kind in _SCHEMA_OBJECTS:
-        return plan_schema_change(text, plan_ctx)
+        plan = plan_schema_change(text, plan_ctx)
+        if plan.cacheable:  # only for this very text
+            plan_ctx.params = [value for _, value in statement.literals.values()]
+            plan_ctx.pinned_params.update(range(len(plan_ctx.params)))
+        return plan
     if kind in _PROGRAMS:
         return plan_routine(text, statement.written or text, plan_ctx)
     if not kind:
@@ -138,6 +142,11 @@ def _plan_create_table(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
             _require_references(plan_ctx, spec.database, key)
     if spec.like is not None:
         plan_ctx.require_on_table("SELECT", spec.like[0] or plan_ctx.database, spec.like[1])
+    exists = (spec.database or plan_ctx.database, spec.name) in plan_ctx.engine.catalog.tables
+    if exists and spec.if_not_exists and not (is_temporary or spec.select) and plan_ctx.ctx.draft is None:
+        plan = DdlPlan(plan_ctx, lambda run: tables.skip_existing_table(run, spec))
+        plan.cacheable = True  # some applications send this with every request
+        return plan
     create = tables.create_temporary if is_temporary else tables.create_table
     return DdlPlan(plan_ctx, lambda run: create(run, spec), commits=not is_temporary)
 

@@ -19,7 +19,7 @@ from aurora_mysql.catalog.duckdb_schema import (
 from aurora_mysql.catalog.model import Catalog, CatalogDelta, Table
 from aurora_mysql.catalog.stored_programs import Trigger
 from aurora_mysql.engine.rows.temporary_tables import next_temporary_id
-from aurora_mysql.errors import ER, mysql_error
+from aurora_mysql.errors import ER, StalePlanError, mysql_error
 from aurora_mysql.redo.record import TableChange
 from aurora_mysql.sql.parse.ddl.nodes import TableSpec
 from aurora_mysql.sql.result import Ok, Result
@@ -74,6 +74,15 @@ async def create_table(run: DdlRun, spec: TableSpec) -> Result:
             table, _ = await _define_table(run, spec)
             await _commit_new_table(run, table)
     return Ok()
+
+
+async def skip_existing_table(run: DdlRun, spec: TableSpec) -> Result:
+    """Run CREATE TABLE IF NOT EXISTS for a table that existed at planning time. This leaves `spec` unchanged."""
+    key = (run.resolve_schema(spec.database), spec.name)
+    async with run.reserve_names((), [key]), run.engine.schema.with_table_exclusive(run.ctx, ()):
+        if not _is_skipped(run, spec):
+            raise StalePlanError("the table has been dropped")
+        return run.note(ER.TABLE_EXISTS_ERROR, spec.name)
 
 
 async def _create_from_select(run: DdlRun, spec: TableSpec) -> Result:

@@ -157,6 +157,34 @@ def test_sessions_with_other_types_share_a_text(twins: Twins) -> None:
         assert twins.count_native_statements() == before + 3
 
 
+@pytest.mark.parametrize("mode", ["", "STRICT_TRANS_TABLES"])
+def test_writes_equal_those_whose_plans_know_no_types(twins: Twins, mode) -> None:
+    twins.set_up(*_SCHEMA, f"SET sql_mode = '{mode}'")
+    texts = (
+        "REPLACE INTO t (id, s, d) VALUES (5, @v, @v)",
+        "UPDATE t SET i = @v, b = LEFT(@v, 5) WHERE id = 2",
+        "INSERT INTO t (id, a) VALUES (3, NULL), (4, NULL) ON DUPLICATE KEY UPDATE s = CONCAT(id, LEFT(@v, 9))",
+        "DELETE FROM t WHERE id > 4 AND s = @v",
+    )
+    for value in _VALUES:
+        twins.set_up(f"SET @v = {value}")
+        for sql in texts * 3:
+            assert twins.native.run(sql) == twins.python.run(sql.replace("@v", "@`v`")), (value, sql)
+        twins.compare("SELECT * FROM t")
+    twins.set_up("SET @v = 7")
+    for sql in ("REPLACE INTO t (id) VALUES (@v)", "UPDATE t SET i = @v WHERE id = @v", "DELETE FROM t WHERE id = @v"):
+        assert [twins.compare(sql) for _ in range(_WARM_UP_RUNS)][-1], sql
+
+
+def test_a_write_sees_the_type_that_its_new_trigger_gives_a_variable(twins: Twins) -> None:
+    twins.set_up(*_SCHEMA)
+    for number in range(2 * _WARM_UP_RUNS):
+        if number == _WARM_UP_RUNS:
+            twins.set_up("CREATE TRIGGER g AFTER INSERT ON t FOR EACH ROW SET @v = 'text'")
+        twins.set_up("SET @v = 1", "REPLACE INTO t (id, s) VALUES (5, @v), (6, @v)")
+        assert twins.native.run("SELECT s FROM t WHERE id = 6")[-2] == (b"\x011" if number < 4 else b"\x04text")
+
+
 @pytest.mark.parametrize("seed", mark_seeds(range(10), default=[0]))
 def test_cached_reads_equal_uncached_ones_for_changing_types(twins: Twins, seed: int) -> None:
     choose, native_count = random.Random(seed).choice, 0
