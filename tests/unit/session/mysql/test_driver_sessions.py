@@ -91,7 +91,7 @@ def test_recorded_sessions_run_in_the_core(server: LocalServer, driver: DriverSe
         ([_PREPARE, _EXECUTE, _RESET, _EXECUTE], [3]),
         (["USE d", "SELECT DATABASE()", "USE mysql", "SELECT DATABASE()"], [2]),
         (["SET sql_log_off = 1", _READ, _RESET, "SET min_examined_row_limit = 5"], [0, 2, 3]),
-        (["SET @a = 1", _RESET, "SELECT @a"], [1, 2]),
+        (["SET @a = 1", _RESET, "SELECT @a"], [1]),
         (["SET time_zone = '+02:00'", "SHOW VARIABLES LIKE 'time_zone'"], [1]),
         (["SET wait_timeout = 0", "SHOW WARNINGS", "SET time_zone = 'x'", "SELECT @@error_count"], [0, 1, 2, 3]),
         (["SET TRANSACTION READ ONLY", "SELECT 1", "BEGIN", "SET TRANSACTION READ ONLY", "COMMIT", "BEGIN"], [3]),

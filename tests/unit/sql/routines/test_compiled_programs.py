@@ -368,7 +368,7 @@ def test_a_query_of_user_variables_is_planned_once_for_each_type(run, other, mon
         run(f"SET @out = {run.connection.escape(value)}")
         assert run("SELECT @out") == run("CALL show_out()") == [(value,)]
         assert other("SELECT @out") == [(None,)]
-    assert texts.count("SELECT @out") == 7
+    assert texts.count("SELECT @out") == 8  # an unset variable differs from NULL
 
 
 def test_a_deterministic_function_with_effects_locks_only_the_row_that_it_names(run, other):
