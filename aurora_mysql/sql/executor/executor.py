@@ -10,7 +10,7 @@ from typing import Any
 from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import ER, mysql_error
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.access.privileges import has_privilege
 from aurora_mysql.sql.access.server_modes import ServerModes
 from aurora_mysql.sql.caches.text_cache import ClientText, KnownStatements
@@ -29,9 +29,10 @@ from aurora_mysql.sql.native.programs.cache import ProgramCache
 from aurora_mysql.sql.native.programs.call_entries import learn_call, learn_prepared_call
 from aurora_mysql.sql.parse.bound_values import bind, convert_numbers
 from aurora_mysql.sql.parse.grammar.statements import check_parameters
-from aurora_mysql.sql.parse.mode_rewrite import normalize_names
+from aurora_mysql.sql.parse.mode_rewrite import has_same_syntax, normalize_names
 from aurora_mysql.sql.parse.text_patterns import Cut
 from aurora_mysql.sql.parse.tokens.lexer import syntax_error
+from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.parse.tokens.statement import Statement, split
 from aurora_mysql.sql.parse.trees import Node
 from aurora_mysql.sql.planning import prepared_plans
@@ -122,9 +123,14 @@ class Executor:
             raise syntax_error(statements[1].text, 0)
         only = sql if len(statements) == 1 else None
         self.services.status["Questions"] += len(statements) - 1  # the session has counted the command
-        for statement in statements:
+        mode = ctx.settings.sql_mode
+        for number in range(len(statements)):
+            if not has_same_syntax(mode, ctx.settings.sql_mode):
+                statements[number:] = await self._split_rest_again(ctx, sql, statements, number, mode)
+                mode = ctx.settings.sql_mode
+            statement = statements[number]
             if ctx.statement.running is not None:
-                if statement is not statements[0]:  # the session has sent the previous statement's rows
+                if number:  # the session has sent the previous statement's rows
                     self.services.statements.end(ctx)
                     self.services.statements.begin(ctx, "Query", statement.text)
                 ctx.statement.running.sql, ctx.statement.running.type = only or statement.text, statement.type
@@ -140,6 +146,24 @@ class Executor:
                         yield result
             else:
                 yield await self.run(ctx, statement, text=only)
+
+    async def _split_rest_again(
+        self, ctx: SessionContext, sql: str, statements: Sequence[Statement], start: int, old_mode: SqlMode
+    ) -> list[Statement]:
+        """Read the statements from `start` on in the sql_mode that an earlier one has set. Raises 1064 or 1235."""
+        mode, escapes = ctx.settings.sql_mode, SqlMode.NO_BACKSLASH_ESCAPES
+        refusal = unsupported("a change of sql_mode between strings with backslashes in one command")
+        # The whole text is split again, so the earlier statements must end where they did.
+        if escapes in mode ^ old_mode and any("\\" in one.text for one in statements[:start]):
+            if any("\\" in one.text for one in statements[start:]):
+                raise refusal
+            mode ^= escapes
+        again = await self.planning.split_in_thread(ctx, sql, mode)
+        if len(again) != len(statements):
+            raise refusal
+        for statement in again[start:]:
+            check_parameters(statement)
+        return again[start:]
 
     # -- stored programs ------------------------------------------------------------------------------------------
 

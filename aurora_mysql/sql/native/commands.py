@@ -249,18 +249,16 @@ def _describe_action(
     if isinstance(plan, InsertPlan):
         require(plan.query is None and not plan.writer.hides_id, PythonReason.CLAUSE)
         return "Insert", None, [plan.target]
-    plan = plan.query if isinstance(plan, AssigningQuery) else plan
-    if isinstance(plan, SelectPlan | LockingQuery) and plan.into_program is not None:
-        return "Fetch" if charset is None else "Into", plan.into_program, ()
-    if not isinstance(plan, _PlanWithProgram) or plan.program is None:
+    if (program := get_program(plan)) is None:
         raise NotNativeError(PythonReason.CLAUSE)
-    if isinstance(plan, RowQuery | LockingQuery | LockedPageQuery):
-        if charset is None:
-            return "Fetch", plan.program, ()
-        output = describe_output(plan.columns or [], plan.program.text_results, charset, is_binary=is_binary)
-        return {"Select": output}, plan.program, ()
-    action: Action = "Update" if isinstance(plan, UpdatePlan) else "Delete"
-    return action, plan.program, plan.targets
+    if isinstance(plan, UpdatePlan | DeletePlan):
+        return "Update" if isinstance(plan, UpdatePlan) else "Delete", program, plan.targets
+    if charset is None:
+        return "Fetch", program, ()
+    if list_into_names(plan):
+        return "Into", program, ()
+    output = describe_output(plan.columns or [], program.text_results, charset, is_binary=is_binary)
+    return {"Select": output}, program, ()
 
 
 def _as_in_core(ctx: SessionContext) -> SessionContext:

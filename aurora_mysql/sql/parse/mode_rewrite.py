@@ -63,6 +63,10 @@ def split_in_mode(sql: str, mode: SqlMode, version: EngineVersion = MYSQL_80) ->
     return statements
 
 
+def has_same_syntax(one: SqlMode, other: SqlMode) -> bool:
+    return not (one ^ other).value & _SYNTAX_BITS
+
+
 def _split_and_rewrite(sql: str, mode: SqlMode, version: EngineVersion) -> list[Statement]:
     sql = normalize_names(sql, mode)
     statements = split(sql, backslash=SqlMode.NO_BACKSLASH_ESCAPES not in mode, version=version)

@@ -238,7 +238,8 @@ class Planning:
             return self._cache_plan(plan_ctx, _build_plan(None, statement, plan_ctx, ctx), None), plan_ctx.params
         shape = parameterize(statement)
         variables = self._variables.describe(ctx, statement)
-        key, cached = self._find_plan(ctx, statement, shape, (levels, *variables))
+        # The key must differ from that of a program's step with the same variables, whose plan stays `cacheable`.
+        key, cached = self._find_plan(ctx, statement, shape, (levels, variables) if variables else (levels,))
         if cached is None:
             plan_ctx = self._begin_plan(ctx, statement, shape.params)
             plan_ctx.typed_variables = statement.typed_variables.union(name for name, *_ in variables)

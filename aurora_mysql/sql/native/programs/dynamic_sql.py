@@ -57,10 +57,11 @@ class DynamicSql(NamedTuple):
         return {"Prepare": {"name": to_native_name(self.name), "text": text, "origin": origin}}
 
     def get_text(self, ctx: SessionContext) -> str:
-        """Return the text to prepare or to execute. Raises NotNativeError unless it is read in the program's way."""
+        """Return the text to prepare or to execute. Raises NotNativeError if it has another database or sql_mode."""
         sql = self.text if self.variable is None else ctx.user_variables.get(self.variable)
         if self.verb == "EXECUTE" and (source := ctx.prepared_sql.get(self.name)) is not None:
-            require(source == ctx.make_source(sql := source.sql), PythonReason.SESSION_STATE)
+            require(source == ctx.make_source(source.sql), PythonReason.SESSION_STATE)
+            sql = source.sql
         if not isinstance(sql, str) or has_invalid_bytes(sql):
             raise NotNativeError(PythonReason.TEXT)
         return str(sql)

@@ -228,11 +228,13 @@ class StepCompiler:
         self.user_variables.update(dynamic.reads)
         if (source := dynamic.describe_source(ctx)) is not None:
             self.shape = describe_shape(source)
-        statement = await planning.read_statement(ctx, sql := dynamic.get_text(ctx), ctx.settings.sql_mode)
+        sql = dynamic.get_text(ctx)
+        statement = await planning.read_statement(ctx, sql, ctx.settings.sql_mode)
         require(statement.type in PARAMETERIZED_STATEMENTS and not statement.hints, PythonReason.STATEMENT_TYPE)
         statement = bind(statement, dynamic.list_arguments(ctx, statement.param_count), marks_numbers=True)
         reads = self._add_user_variables(statement)
-        cached, params = await self._find_plan(statement := replace(statement, typed_variables=reads))
+        statement = replace(statement, typed_variables=reads)
+        cached, params = await self._find_plan(statement)
         plan, columns = cached.plan, cached.plan.columns or []
         require(plan.cacheable and cached.follows_text and not statement.numeric_placeholders, PythonReason.NOT_CACHED)
         planning.check_privileges(ctx, cached)

@@ -169,6 +169,15 @@ def test_each_statement_is_split_in_the_mode_that_the_last_has_left(client):
         assert run(client, "SET sql_mode = ''", "SELECT '\\'; '", READ) == ["ok", "'; ", "0"]
 
 
+def test_the_statements_that_python_splits_follow_the_mode_too(client):
+    first, escapes, no_escapes = "DROP TABLE IF EXISTS u", "SET sql_mode = ''", "SET sql_mode = 'NO_BACKSLASH_ESCAPES'"
+    quoted = 'SELECT "n" FROM t WHERE id = 1'
+    assert run(client, first, "SET sql_mode = 'ANSI'", quoted, escapes, quoted) == ["ok", "ok", "0", "ok", "n"]
+    assert run(client, first, no_escapes, r"SELECT 'a\tb'", escapes) == ["ok", "ok", r"a\tb", "ok"]
+    assert run(client, first, r"SELECT 'it\'s'", no_escapes, READ, escapes) == ["ok", "it's", "ok", "0", "ok"]
+    assert run(client, first, r"SELECT 'it\'s'", no_escapes, r"SELECT '\t'") == ["ok", "it's", "ok", 1235]
+
+
 def test_packet_numbers_wrap_around(client):
     assert run(client, *[READ, UPDATE] * 150)[-2:] == ["149", "ok"]
     assert run(client, READ) == ["150"]

@@ -74,6 +74,14 @@ def test_a_loop_over_the_queries_of_a_table(twins: Twins) -> None:
     assert twins.native.run("CALL total()")[-3] == b"\x0216"
 
 
+def test_a_text_that_python_has_planned_first_runs_natively(twins: Twins) -> None:
+    sql = "SELECT n FROM t WHERE id = @a"
+    twins.set_up("SET @a = 2", "SET auto_increment_increment = 2")
+    assert not run(twins, sql)
+    twins.native.run("SET auto_increment_increment = 1")
+    assert [run(twins, sql) for _ in range(_WARM_UP_RUNS)][-1]
+
+
 def test_literals_that_a_plan_or_a_column_depends_on(twins: Twins) -> None:
     templates = (
         "SELECT {0}, '{0}{0}', n + {0} FROM t WHERE id = 1",
